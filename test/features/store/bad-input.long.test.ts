@@ -38,7 +38,7 @@ async function all(items) {
   return list
 }
 
-test('wrong options of the store are faults of the node', (t) => {
+test('an invalid option store or storeId causes a CONFIG error that reveals no password', (t) => {
   const fault = (options) =>
     t.throws(() => resolveNodeSettings({ network: 'shop', ...options }, {}), { code: 'CONFIG' }).message
   t.regex(fault({ store: true, insecure: true }), /each machine its own store/)
@@ -51,7 +51,7 @@ test('wrong options of the store are faults of the node', (t) => {
   )
 })
 
-test('wrong arguments are errors, and nothing is written', async (t) => {
+test('store methods reject invalid arguments with INVALID_ARGUMENT or TOO_LARGE, and write nothing', async (t) => {
   const { store } = await alone(t)
   const keys = (count, value) =>
     Object.fromEntries(Array.from({ length: count }, (_, index) => [index, value]))
@@ -100,7 +100,7 @@ test('wrong arguments are errors, and nothing is written', async (t) => {
   t.deepEqual((await store.list()).entries, [])
 })
 
-test('a value is copied on its way in and out', async (t) => {
+test('put() and get() copy a Buffer, so later mutation does not change the stored value', async (t) => {
   const { store } = await alone(t)
   const bytes = Buffer.from('one')
   const written = store.put('k', bytes)
@@ -110,7 +110,7 @@ test('a value is copied on its way in and out', async (t) => {
   t.is(String((await store.get('k')).value), 'one')
 })
 
-test('a damaged value is an error that names its key, until it is written again', async (t) => {
+test('reading a corrupt value fails with STORE_DAMAGED and names the key, until it is overwritten', async (t) => {
   const { store, write } = await alone(t)
   await store.transaction({ put: { bad: 'value', good: 1 } })
   const value = sealValue('', 'bad', 'value')
@@ -132,7 +132,7 @@ test('a damaged value is an error that names its key, until it is written again'
   t.is((await store.get('bad')).value, 2)
 })
 
-test('P14: a damaged lifetime is an error, and does not make its key permanent', async (t) => {
+test('P14: a corrupt ttl record fails get() with STORE_DAMAGED, instead of making the key permanent', async (t) => {
   const { store, write } = await alone(t)
   await store.put('k', 1)
   await write({ key: 'k/k', value: sealValue('', 'k', 1) }, { key: 'x/k', value: Buffer.of(1) })
@@ -141,7 +141,7 @@ test('P14: a damaged lifetime is an error, and does not make its key permanent',
   t.is((await store.get('k')).value, 2)
 })
 
-test('a store of a newer format, or an empty one with storeId, is not touched', async (t) => {
+test('put() fails and writes nothing if the store has a newer format, or is empty although storeId is set', async (t) => {
   const newer = await alone(t, { before: [writeOf('m', Meta, { format: 2, id: 'x', offset: 0 })] })
   t.like(await errorOf(t, newer.store.put('k', 1)), {
     code: 'STORE_FAILED',
@@ -156,7 +156,7 @@ test('a store of a newer format, or an empty one with storeId, is not touched', 
   t.deepEqual(await Promise.all(heads), [1, 0])
 })
 
-test('a client needs store.read or store.write', async (t) => {
+test('a client needs the permission store.read to read, and store.write to write or lock', async (t) => {
   const { peers, invite, authority, folder } = await secureFiles(t, ['a'])
   await startNode(t, {
     name: 'a',
@@ -200,7 +200,7 @@ function exportOf(entries) {
   return { changes, bytes: Buffer.from(lines.join('')) }
 }
 
-test('an export gives the same bytes again, in chunks of any size and with the line ends of Windows', async (t) => {
+test('readExport round-trips an export, however it is chunked, and with Windows line endings', async (t) => {
   const property = fc.asyncProperty(fc.array(fc.tuple(key, value)), fc.nat(), async (entries, cut) => {
     const { changes, bytes } = exportOf(entries)
     const at = cut % bytes.length
@@ -211,7 +211,7 @@ test('an export gives the same bytes again, in chunks of any size and with the l
   await fc.assert(property, { ...SEEDED, numRuns: 60 })
 })
 
-test('an export that is cut off or has a flipped bit is refused', async (t) => {
+test('readExport rejects an export that is truncated or has a flipped bit', async (t) => {
   const { bytes } = exportOf([
     ['a', { n: 1 }],
     ['b', Buffer.from('bytes')],
@@ -225,7 +225,7 @@ test('an export that is cut off or has a flipped bit is refused', async (t) => {
   }
 })
 
-test('a flipped bit of a value, or another key, is always noticed', (t) => {
+test('openValue throws STORE_DAMAGED for any flipped bit, and for the value of another key', (t) => {
   const property = fc.property(key, value, fc.nat(), (each, stored, bit) => {
     const sealed = sealValue('', each, stored)
     t.throws(() => openValue('', `${each}x`, sealed), { code: 'STORE_DAMAGED' })
@@ -235,7 +235,7 @@ test('a flipped bit of a value, or another key, is always noticed', (t) => {
   fc.assert(property, SEEDED)
 })
 
-test('keys sort by their bytes, and no request makes its decoder throw', (t) => {
+test('byKey sorts keys by their UTF-8 bytes, and the request decoders never throw on arbitrary input', (t) => {
   const sorts = (one, other) =>
     Math.sign(byKey({ key: one }, { key: other })) === Buffer.compare(Buffer.from(one), Buffer.from(other))
   fc.assert(fc.property(key, key, sorts), SEEDED)

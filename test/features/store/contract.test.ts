@@ -29,6 +29,6 @@ async function typed(node: Node<{ now(): number }>, { store }: Client): Promise<
   node.run('feed', (_signal, lock) => lock.token)
 }
 
-test('the store has its types', (t) => {
+test('the TypeScript types of the store API accept correct usage and reject misuse', (t) => {
   t.is(typeof typed, 'function')
 })

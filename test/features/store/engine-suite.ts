@@ -29,7 +29,7 @@ export async function followed(engine, after, last) {
 
 export function engineSuite(kind, fresh) {
   const check = (title, body) =>
-    test.serial(`the engine ${kind} ${title}`, async (t) => {
+    test.serial(`the store engine ${kind} ${title}`, async (t) => {
       const connect = await fresh(t)
       const engines = [connect(), connect()]
       t.teardown(() => Promise.all(engines.map((engine) => engine.close())))
@@ -41,7 +41,7 @@ export function engineSuite(kind, fresh) {
 }
 
 function checkReads(check) {
-  check('shows a confirmed write to another connection at once', async (t, one, other) => {
+  check('makes a confirmed write visible to another connection immediately', async (t, one, other) => {
     t.deepEqual(await other.read({ from: 'a', limit: 1 }, MS), { entries: [], revision: 0, more: false })
     for (let round = 0; round < 20; round++) {
       const { revision } = await write(one, put('a', `${round}`), put('ab', 'other'))
@@ -51,7 +51,7 @@ function checkReads(check) {
     }
   })
 
-  check('reads many keys at once, also the largest values', async (t, one, other) => {
+  check('reads many keys in one request, including values of the maximum size', async (t, one, other) => {
     const keys = Array.from({ length: 100 }, (_, index) => `many/${(index * 7) % 100}`)
     const stored = []
     for (const [index, key] of keys.entries()) {
@@ -69,7 +69,7 @@ function checkReads(check) {
     t.deepEqual(found, stored)
   })
 
-  check('sorts keys by their bytes, and keeps to the prefix', async (t, engine) => {
+  check('returns keys in byte order, and only those with the prefix', async (t, engine) => {
     const keys = ['k', 'k\0', 'k/', 'kz', 'kä', 'k\uffff', 'k😀', `k😀${'x'.repeat(1095)}`]
     await write(engine, ...['j', 'l', ...keys].reverse().map((key) => put(key, 'v')))
     const read = (from, prefix, limit) => engine.read({ from, prefix, limit }, MS)
@@ -97,13 +97,13 @@ function checkCommits(check) {
     t.deepEqual(keysOf(await engine.read({ from: 'a', prefix: '', limit: 9 }, MS)), ['b'])
   })
 
-  check('lets one of many win', async (t, ...engines) => {
+  check('commits exactly one of 40 conflicting transactions', async (t, ...engines) => {
     const transaction = { conditions: [{ key: 'a', revision: 0 }], writes: [put('a', 'mine')] }
     const tries = Array.from({ length: 40 }, (_, index) => engines[index % 2].commit(transaction, MS))
     t.is((await Promise.all(tries)).filter(({ ok }) => ok).length, 1)
   })
 
-  check('gives whole revisions in order, old and new', async (t, one, other) => {
+  check('yields past and new revisions from follow(), complete and in order', async (t, one, other) => {
     const { revision: start } = await write(one, put('old', '0'))
     const first = await write(one, put('a', '1'), put('b', '2'))
     const later = (async () => [
@@ -118,7 +118,7 @@ function checkCommits(check) {
     ])
   })
 
-  check('takes the largest transactions, and cuts pages by their size', async (t, engine) => {
+  check('accepts a transaction of the maximum size, and limits read pages by bytes', async (t, engine) => {
     const many = Array.from({ length: 110 }, (_, index) => `m${index}`.padEnd(1100, '.'))
     const conditions = many.map((key) => ({ key, revision: 0 }))
     const writes = many.map((key) => ({ key, value: Buffer.alloc(9600, 1) }))
@@ -132,17 +132,20 @@ function checkCommits(check) {
 }
 
 function checkSeries(check) {
-  check('gives each put of a series its own revision, or takes none', async (t, one, other) => {
-    if (!one.takesSeries) return t.not(one.refusesRestores, true, 'the embedded engine takes series')
-    const { revision: start } = await write(one, put('a', '1'))
-    const own = followed(one, start, start + 3)
-    const writes = [put('a', '2'), put('b', '3'), put('a', '4')]
-    t.deepEqual(await one.commit({ conditions: [], writes, isSeries: true }, MS), {
-      ok: true,
-      revision: start + 3,
-    })
-    const expected = [{ a: '2' }, { b: '3' }, { a: '4' }].map((each, index) => [start + 1 + index, each])
-    t.deepEqual([await own, await followed(other, start, start + 3)], [expected, expected])
-    t.like((await other.read({ from: 'b', limit: 1 }, MS)).entries, [{ revision: start + 2 }])
-  })
+  check(
+    'gives each put of an isSeries commit its own revision, if it supports series',
+    async (t, one, other) => {
+      if (!one.takesSeries) return t.not(one.refusesRestores, true, 'the embedded engine takes series')
+      const { revision: start } = await write(one, put('a', '1'))
+      const own = followed(one, start, start + 3)
+      const writes = [put('a', '2'), put('b', '3'), put('a', '4')]
+      t.deepEqual(await one.commit({ conditions: [], writes, isSeries: true }, MS), {
+        ok: true,
+        revision: start + 3,
+      })
+      const expected = [{ a: '2' }, { b: '3' }, { a: '4' }].map((each, index) => [start + 1 + index, each])
+      t.deepEqual([await own, await followed(other, start, start + 3)], [expected, expected])
+      t.like((await other.read({ from: 'b', limit: 1 }, MS)).entries, [{ revision: start + 2 }])
+    },
+  )
 }

@@ -31,26 +31,32 @@ for (const engine of ['lmdb', 'etcd']) {
       await body(t, starter(t, engine, folder))
     })
 
-  check('flags.mjs follows settings, which outlive all processes', async (t, start) => {
-    const first = start('flags.mjs')
-    await first.shows('{}')
-    await start('flags.mjs', 'beta', 'on').finish()
-    await first.shows('{"flags/beta":"on"}')
-    await first.end()
-    t.true(await start('flags.mjs').shows('{"flags/beta":"on"}'))
-  })
+  check(
+    'the example flags.mjs sees changed settings, which persist after all processes exit',
+    async (t, start) => {
+      const first = start('flags.mjs')
+      await first.shows('{}')
+      await start('flags.mjs', 'beta', 'on').finish()
+      await first.shows('{"flags/beta":"on"}')
+      await first.end()
+      t.true(await start('flags.mjs').shows('{"flags/beta":"on"}'))
+    },
+  )
 
-  check('the database of invoice.mjs refuses a holder that was frozen', async (t, start) => {
-    const frozen = start('invoice.mjs', '7', '120')
-    await frozen.shows('0 is paid; press Enter to add 120')
-    frozen.kill('SIGSTOP')
-    const next = start('invoice.mjs', '7', '30')
-    await next.shows('0 is paid; press Enter to add 30')
-    next.say('')
-    await next.showed('booked')
-    frozen.say('')
-    frozen.kill('SIGCONT')
-    await frozen.showed('refused: a later holder has this invoice')
-    t.true(await start('invoice.mjs', '7', '1').shows('30 is paid; press Enter to add 1'))
-  })
+  check(
+    'the example invoice.mjs rejects the write of a stale lock holder that was frozen',
+    async (t, start) => {
+      const frozen = start('invoice.mjs', '7', '120')
+      await frozen.shows('0 is paid; press Enter to add 120')
+      frozen.kill('SIGSTOP')
+      const next = start('invoice.mjs', '7', '30')
+      await next.shows('0 is paid; press Enter to add 30')
+      next.say('')
+      await next.showed('booked')
+      frozen.say('')
+      frozen.kill('SIGCONT')
+      await frozen.showed('refused: a later holder has this invoice')
+      t.true(await start('invoice.mjs', '7', '1').shows('30 is paid; press Enter to add 1'))
+    },
+  )
 }

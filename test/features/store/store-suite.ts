@@ -39,7 +39,7 @@ export function storeSuite(kind, fresh) {
 
 function checkBursts(check) {
   check(
-    'P15: increments beside touches and updates get distinct values',
+    'P15: increments return distinct values despite concurrent touches and updates',
     async (t, { own, member, client }) => {
       const stores = Array.from({ length: 300 }, (_, index) => [own, member, client][index % 3])
       t.false(await client.touch('n', { ttl: 7_200_000 }))
@@ -58,21 +58,24 @@ function checkBursts(check) {
     },
   )
 
-  check('P14: a burst of keys with a ttl expires, for a client too', async (t, { member, client }) => {
-    const watch = client.watch('seen/')
-    await watch.next()
-    await client.put('login', 1, { ttl: 3_600_000 })
-    const put = (page) => Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`seen/${page}/${n}`, n]))
-    await Promise.all([1, 2, 3, 4].map((page) => client.transaction({ put: put(page) }, { ttl: 50 })))
-    for (let left = 200; left > 0; )
-      left -= (await watch.next()).value.changes.filter(({ expired }) => expired).length
-    await watch.return()
-    t.like((await member.list()).entries, { 0: { key: 'login' }, length: 1 })
-    t.true((await client.get('login')).expiresIn < 3_600_000)
-  })
+  check(
+    'P14: 200 keys that a client puts with a ttl all expire, and its watch sees that',
+    async (t, { member, client }) => {
+      const watch = client.watch('seen/')
+      await watch.next()
+      await client.put('login', 1, { ttl: 3_600_000 })
+      const put = (page) => Object.fromEntries(Array.from({ length: 50 }, (_, n) => [`seen/${page}/${n}`, n]))
+      await Promise.all([1, 2, 3, 4].map((page) => client.transaction({ put: put(page) }, { ttl: 50 })))
+      for (let left = 200; left > 0; )
+        left -= (await watch.next()).value.changes.filter(({ expired }) => expired).length
+      await watch.return()
+      t.like((await member.list()).entries, { 0: { key: 'login' }, length: 1 })
+      t.true((await client.get('login')).expiresIn < 3_600_000)
+    },
+  )
 
   check(
-    'P8: a burst of free locks is done beside a leader, and none stays held',
+    'P8: a burst of 1,000 locks completes and is released, while an exclusive task keeps its lock',
     async (t, { member, nodes }) => {
       const leads = await new Promise((resolve) => nodes[2].run('lead', resolve, { exclusive: true }))
       const names = Array.from({ length: 1000 }, (_, index) => `invoice/${index}`)
@@ -96,18 +99,21 @@ const VALUES = [
 ]
 
 function checkValues(check) {
-  check('everybody reads what anybody has written', async (t, { own, member, client }) => {
-    const stores = [own, member, client]
-    for (const [index, value] of VALUES.entries()) {
-      const { revision } = await stores[index % 3].put('key', value)
-      for (const store of stores) t.deepEqual(await store.get('key'), { value, revision })
-    }
-    await client.delete('key')
-    await client.delete('key')
-    t.is(await own.get('key'), undefined)
-  })
+  check(
+    'members and clients read the values that any of them has written',
+    async (t, { own, member, client }) => {
+      const stores = [own, member, client]
+      for (const [index, value] of VALUES.entries()) {
+        const { revision } = await stores[index % 3].put('key', value)
+        for (const store of stores) t.deepEqual(await store.get('key'), { value, revision })
+      }
+      await client.delete('key')
+      await client.delete('key')
+      t.is(await own.get('key'), undefined)
+    },
+  )
 
-  check('list gives the keys of a prefix in pages', async (t, { member, client }) => {
+  check('list() returns the keys with a prefix in pages', async (t, { member, client }) => {
     const keys = ['f/', 'f/\0', 'f/a', 'f/\uffff', 'f/😀']
     const { revision } = await member.transaction({
       put: Object.fromEntries([...keys, 'f', 'g'].map((key) => [key, key])),
@@ -127,7 +133,7 @@ function checkValues(check) {
     t.is((await client.list()).entries.length, 7)
   })
 
-  check('a transaction is whole or nothing', async (t, { own, client }) => {
+  check('transaction() applies all of its writes or none', async (t, { own, client }) => {
     const { revision } = await own.put('a', 1)
     t.deepEqual(await client.transaction({ if: { a: null }, put: { b: 1 } }), { ok: false, revision })
     t.true((await client.transaction({ if: { a: revision, b: null }, put: { b: 2 }, delete: ['a'] })).ok)
@@ -143,48 +149,56 @@ function checkValues(check) {
 }
 
 function checkChanges(check) {
-  check('updates and locks lose no step, and a watch sees each', async (t, { own, member, client }) => {
-    const watch = client.watch('n')
-    t.like((await watch.next()).value, { changes: [], reset: true })
-    const tokens = []
-    const locked = (store) =>
-      store.lock('n', async (lock) => {
-        tokens.push(lock.token)
-        await store.put('locked', ((await store.get('locked'))?.value ?? 0) + 1, { lock })
-      })
-    const stores = Array.from({ length: 30 }, (_, index) => [own, member, client][index % 3])
-    await Promise.all(stores.flatMap((store) => [store.update('n', (count = 0) => count + 1), locked(store)]))
-    t.is((await own.get('locked')).value, 30)
-    t.true(tokens.every((token, index) => index === 0 || token > tokens[index - 1]))
-    const { revision } = await own.delete('n')
-    for (let count = 1; count <= 30; count++)
-      t.like((await watch.next()).value, { changes: [{ value: count }] })
-    const changes = [{ key: 'n', value: undefined, revision, deleted: true }]
-    t.deepEqual((await watch.next()).value, { changes, revision, reset: false })
-    await watch.return()
-  })
+  check(
+    'concurrent updates and writes under a lock lose no increment, and a watch sees each update',
+    async (t, { own, member, client }) => {
+      const watch = client.watch('n')
+      t.like((await watch.next()).value, { changes: [], reset: true })
+      const tokens = []
+      const locked = (store) =>
+        store.lock('n', async (lock) => {
+          tokens.push(lock.token)
+          await store.put('locked', ((await store.get('locked'))?.value ?? 0) + 1, { lock })
+        })
+      const stores = Array.from({ length: 30 }, (_, index) => [own, member, client][index % 3])
+      await Promise.all(
+        stores.flatMap((store) => [store.update('n', (count = 0) => count + 1), locked(store)]),
+      )
+      t.is((await own.get('locked')).value, 30)
+      t.true(tokens.every((token, index) => index === 0 || token > tokens[index - 1]))
+      const { revision } = await own.delete('n')
+      for (let count = 1; count <= 30; count++)
+        t.like((await watch.next()).value, { changes: [{ value: count }] })
+      const changes = [{ key: 'n', value: undefined, revision, deleted: true }]
+      t.deepEqual((await watch.next()).value, { changes, revision, reset: false })
+      await watch.return()
+    },
+  )
 
-  check('a lock is busy while it is held, and free after its work has thrown', async (t, { own, client }) => {
-    const [held, finish] = [signal(), signal()]
-    const failing = own.lock('x', async (lock) => {
-      held.resolve(lock)
-      await finish.promise
-      throw new RangeError('of the work')
-    })
-    const lock = await held.promise
-    t.is((await errorOf(t, client.lock('x', t.fail, { wait: 0 }))).code, 'LOCK_BUSY')
-    const { locks } = await client.status({ deadline: HANGS_MS })
-    t.deepEqual(locks, [{ name: 'x', holder: 'a', token: lock.token, ttl: 10_000 }])
-    finish.resolve()
-    await t.throwsAsync(failing, { instanceOf: RangeError })
-    t.is(await client.lock('x', () => 'mine', { wait: 0 }), 'mine')
-    t.is((await errorOf(t, own.put('k', 1, { lock }))).code, 'LOCK_LOST')
-  })
+  check(
+    'a held lock gives LOCK_BUSY, and is released when its callback throws',
+    async (t, { own, client }) => {
+      const [held, finish] = [signal(), signal()]
+      const failing = own.lock('x', async (lock) => {
+        held.resolve(lock)
+        await finish.promise
+        throw new RangeError('of the work')
+      })
+      const lock = await held.promise
+      t.is((await errorOf(t, client.lock('x', t.fail, { wait: 0 }))).code, 'LOCK_BUSY')
+      const { locks } = await client.status({ deadline: HANGS_MS })
+      t.deepEqual(locks, [{ name: 'x', holder: 'a', token: lock.token, ttl: 10_000 }])
+      finish.resolve()
+      await t.throwsAsync(failing, { instanceOf: RangeError })
+      t.is(await client.lock('x', () => 'mine', { wait: 0 }), 'mine')
+      t.is((await errorOf(t, own.put('k', 1, { lock }))).code, 'LOCK_LOST')
+    },
+  )
 }
 
 function checkLasting(check) {
   check(
-    'values outlive all nodes, and storeId pins their store',
+    'values survive a restart of all nodes, and a wrong storeId gives STORE_CONFLICT',
     async (t, { client, nodes, again, store }) => {
       const { revision } = await client.put('kept', 1)
       const { id } = await client.status({ deadline: HANGS_MS })
@@ -199,22 +213,25 @@ function checkLasting(check) {
     },
   )
 
-  check('an import restores each value, and tokens keep rising', async (t, { client, again }) => {
-    for (const [index, value] of VALUES.entries()) await client.put(`k${index}`, value)
-    const lines = await all(client.export())
-    const tokenOf = (store) => store.lock('x', ({ token }) => token)
-    // The old store goes on after the export.
-    const tokens = [await tokenOf(client), await tokenOf(client)]
-    for (const source of [lines, [Buffer.from(lines.join(''))]]) {
-      const { member, own } = await again('empty')
-      t.deepEqual(await member.import(source), { keys: VALUES.length })
-      t.deepEqual(
-        (await own.list()).entries.map(({ value }) => value),
-        VALUES,
-      )
-      t.regex((await errorOf(t, own.import(source))).message, /has keys already/)
-      tokens.push(await tokenOf(own))
-    }
-    t.true(tokens.every((token, index) => Number.isSafeInteger(token) && token > (tokens[index - 1] ?? 0)))
-  })
+  check(
+    'import() restores each exported value, and fencing tokens keep rising',
+    async (t, { client, again }) => {
+      for (const [index, value] of VALUES.entries()) await client.put(`k${index}`, value)
+      const lines = await all(client.export())
+      const tokenOf = (store) => store.lock('x', ({ token }) => token)
+      // The old store goes on after the export.
+      const tokens = [await tokenOf(client), await tokenOf(client)]
+      for (const source of [lines, [Buffer.from(lines.join(''))]]) {
+        const { member, own } = await again('empty')
+        t.deepEqual(await member.import(source), { keys: VALUES.length })
+        t.deepEqual(
+          (await own.list()).entries.map(({ value }) => value),
+          VALUES,
+        )
+        t.regex((await errorOf(t, own.import(source))).message, /has keys already/)
+        tokens.push(await tokenOf(own))
+      }
+      t.true(tokens.every((token, index) => Number.isSafeInteger(token) && token > (tokens[index - 1] ?? 0)))
+    },
+  )
 }

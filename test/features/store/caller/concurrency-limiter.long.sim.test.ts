@@ -39,25 +39,25 @@ async function scene(t, costOf, wayMs = 1) {
   return { ask, burst, seen, party }
 }
 
-test('P8: a burst keeps a slow store busy, and its queue short', async (t) => {
+test('P8: ConcurrencyLimiter keeps a slow store fully used during a burst, with a short queue', async (t) => {
   const { burst, seen } = await scene(t, () => 10)
   t.true((await burst(2000, 10)) < 21_000)
   t.true(seen.longestMs < 500, `${seen.longestMs} ms`)
 })
 
-test('P8: large writes do not use the room that small ones have found', async (t) => {
+test('P8: ConcurrencyLimiter does not apply the limit learned from small writes to large ones', async (t) => {
   const { burst, seen } = await scene(t, (bytes) => bytes / 250)
   await burst(2000, 10)
   await burst(100, 30_000)
   t.true(seen.longestMs < 1000, `${seen.longestMs} ms`)
 })
 
-test('P8: a long way does not count as a queue', async (t) => {
+test('P8: ConcurrencyLimiter does not mistake network latency for queueing at the store', async (t) => {
   const { burst } = await scene(t, () => 0, 300)
   t.true((await burst(2560, 10)) < 6000)
 })
 
-test('P8: a release does not wait behind a burst', async (t) => {
+test('P8: ConcurrencyLimiter lets a lock release bypass a queued burst', async (t) => {
   const { ask, burst, seen } = await scene(t, () => 10)
   const all = burst(100, 10)
   void ask(0, { line: 'releases' })
@@ -68,7 +68,7 @@ test('P8: a release does not wait behind a burst', async (t) => {
   )
 })
 
-test("P8: the caller's own long turns do not count as latency of the store", async (t) => {
+test("P8: ConcurrencyLimiter does not mistake the caller's own event loop delay for store latency", async (t) => {
   const { burst, party } = await scene(t, () => 0, 1200)
   party.turnMs = () => 600
   t.true((await burst(100, 20_000)) < 10_000)

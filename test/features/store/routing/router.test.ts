@@ -49,7 +49,7 @@ function routerOf() {
   return { host, write, targetOfRead }
 }
 
-test('P3: a member that has failed is avoided for 5 s', async (t) => {
+test('P3: StoreRouter avoids a serving member for 5 s after a failed request', async (t) => {
   const { host, write, targetOfRead } = routerOf()
   t.is(targetOfRead(), 'new')
   await t.throwsAsync(write().fail(), { code: 'STORE_UNAVAILABLE' })
@@ -59,14 +59,14 @@ test('P3: a member that has failed is avoided for 5 s', async (t) => {
   t.is(targetOfRead(), 'new')
 })
 
-test('P3: a member that answers a later request is no longer avoided', async (t) => {
+test('P3: StoreRouter stops avoiding a failed member when it answers a later request', async (t) => {
   const { write, targetOfRead } = routerOf()
   await t.throwsAsync(write().fail(), { code: 'STORE_UNAVAILABLE' })
   await write().succeed()
   t.is(targetOfRead(), 'new')
 })
 
-test('P3: a member stays avoided when it answers a request from before its failure', async (t) => {
+test('P3: StoreRouter keeps avoiding a member that answers only a request from before its failure', async (t) => {
   const { write, targetOfRead } = routerOf()
   const earlier = write()
   await t.throwsAsync(write().fail(), { code: 'STORE_UNAVAILABLE' })

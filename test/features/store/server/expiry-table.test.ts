@@ -4,7 +4,7 @@ import test from 'ava'
 import { ExpiryTable } from '../../../../src/features/store/server/expiry-table.ts'
 import { Expiry, writeOf } from '../../../../src/features/store/server/records.ts'
 
-test('P14: a pause between the readings of the two clocks does not shorten a lifetime', (t) => {
+test('P14: ExpiryTable does not shorten a ttl if time passes between reading the monotonic and the wall clock', (t) => {
   const clock = {
     now: 1000,
     get wallNow() {

@@ -4,7 +4,7 @@ import test from 'ava'
 import fc from 'fast-check'
 import { ChangeFeed } from '../../../../src/features/store/server/feed.ts'
 
-test('a recent change does not keep the buffer from which its value was cut', async (t) => {
+test('ChangeFeed copies a small value instead of retaining the large buffer that it is a slice of', async (t) => {
   const feed = new ChangeFeed({ after: () => () => {}, wallNow: 0 }, undefined, 0)
   feed.add([{ revision: 1, writes: [{ key: 'k/a', value: Buffer.alloc(8192, 7).subarray(0, 3) }] }])
   const { revisions } = await feed.changes({ prefix: '', after: 0, waitMs: 0 }, undefined)
@@ -19,7 +19,7 @@ const batches = fc.array(fc.array(fc.uniqueArray(name, { maxLength: 3 }), { minL
   maxLength: 6,
 })
 
-test('P6: the index of polls answers each with what a plain filter finds, and as early', async (t) => {
+test('P6: ChangeFeed answers each long poll with the same changes as a naive filter, and just as early', async (t) => {
   const property = fc.asyncProperty(fc.array(poll), batches, async (polls, all) => {
     const feed = new ChangeFeed(CLOCK, undefined, 0)
     const [answers, expected, open] = [[], [], new Set()]
@@ -55,7 +55,7 @@ test('P6: the index of polls answers each with what a plain filter finds, and as
   await fc.assert(property, { seed: 1, numRuns: 200 })
 })
 
-test('P6: a write costs no time for the polls that it does not concern', async (t) => {
+test('P6: the cost of a write in ChangeFeed does not grow with the number of unrelated long polls', async (t) => {
   const readsOfKey = async (idleCount) => {
     const feed = new ChangeFeed(CLOCK, undefined, 0)
     for (let index = 0; index < idleCount; index++)

@@ -22,30 +22,30 @@ const THIRD = identity({
   ],
 })
 
-test('P11: the lineage has the ancestors and the present generation, oldest first', (t) => {
+test('P11: lineageOf lists the ancestor generations of a store and the current one, oldest first', (t) => {
   t.deepEqual(lineageOf(THIRD), ['a', 'b', 'c'])
   t.deepEqual(lineageOf(identity({})), ['a'])
 })
 
-test('P11: the span of a generation ends where its successor begins', (t) => {
+test('P11: spanOf returns the last revision of a store generation and the first of its successor', (t) => {
   t.deepEqual(spanOf(THIRD, 'a'), { head: 7, next: 10 })
   t.deepEqual(spanOf(THIRD, 'b'), { head: 19, next: 20 })
   t.deepEqual(spanOf(THIRD, 'c'), { head: Number.POSITIVE_INFINITY, next: Number.POSITIVE_INFINITY })
   t.is(spanOf(THIRD, 'unknown'), undefined)
 })
 
-test('P11: a descendant continues a history only if it began after the known head', (t) => {
+test('P11: continues() accepts a later store generation only if it began after the last known revision', (t) => {
   t.true(continues(THIRD, THIRD, undefined))
   t.true(continues(identity({ head: 9 }), THIRD, undefined))
   t.false(continues(identity({ head: 10 }), THIRD, undefined))
 })
 
-test('P11: an ancestor or another store does not continue a history', (t) => {
+test('P11: continues() is false for an older generation of the store, and for a different store', (t) => {
   t.false(continues(THIRD, identity({ head: 30 }), undefined))
   t.false(continues(THIRD, { ...THIRD, id: 'other' }, undefined))
 })
 
-test('P11: a generation without ancestors continues a history only for the member that wrote it', (t) => {
+test('P11: continues() accepts a store generation without ancestors only on the member that wrote it', (t) => {
   const cut = identity({ generation: 'd', revision: 26, head: 26, ancestors: [] })
   t.true(continues(THIRD, cut, 'd'))
   t.false(continues(THIRD, cut, undefined))

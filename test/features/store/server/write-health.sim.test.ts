@@ -26,7 +26,7 @@ async function scene(t, faults, options = {}) {
   return sim
 }
 
-test('P17: commits that fail for 5 s are a problem, until one succeeds or none fails for a minute', async (t) => {
+test('P17: store.status() reports commits that fail for 5 s, until one succeeds or none fails for a minute', async (t) => {
   const faults = { a: {} }
   const sim = await scene(t, faults)
   const { store } = sim.node('a')
@@ -70,7 +70,7 @@ test('a member that has never opened its store is not ready, unless the database
   t.deepEqual([await isReady('a'), await isReady('b')], [true, true])
 })
 
-test('P17: the problem names the first error, and not its consequences', (t) => {
+test('P17: WriteHealth reports the first commit error of a series, not the follow-up errors', (t) => {
   const health = new WriteHealth()
   t.is(health.failed(0, 1, 'read-only'), undefined)
   t.is(health.failed(5000, 5001, 'connection lost'), 'read-only')

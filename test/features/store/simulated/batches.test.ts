@@ -27,7 +27,7 @@ async function warm(t, { change = () => ({}), isClient = false } = {}) {
 }
 
 for (const isClient of [false, true])
-  test(`P18: a burst of a ${isClient ? 'client' : 'member'} shares requests, with own results`, async (t) => {
+  test(`P18: a ${isClient ? 'client' : 'member'} batches a burst of gets and puts, and each gets its own result`, async (t) => {
     const { sim, store, requests } = await warm(t, { isClient })
     const ttlOf = (index) => (index % 7 === 0 ? { ttl: 60_000 } : {})
     const puts = await sim.settle(
@@ -48,14 +48,14 @@ for (const isClient of [false, true])
     t.true(requests.length <= 12, `${requests.length} requests for 600 operations`)
   })
 
-test('P18: an idle caller sends at once', async (t) => {
+test('P18: a single get is sent immediately, without a batching delay', async (t) => {
   const { sim, store, requests } = await warm(t)
   const got = store.get('k/1')
   t.like(requests, [{ kind: 'get', key: 'k/1' }])
   await sim.settle(got)
 })
 
-test('P18: the writes of one caller leave in the order in which they were made', async (t) => {
+test('P18: the writes of one caller commit in call order, whether batched or not', async (t) => {
   const { sim, store } = await warm(t)
   const writes = [
     ...times(3, (index) => store.put('x', index)),
@@ -72,7 +72,7 @@ test('P18: the writes of one caller leave in the order in which they were made',
   )
 })
 
-test('P18: each operation keeps its signal and its deadline', async (t) => {
+test('P18: each operation in a batch keeps its own abort signal and deadline', async (t) => {
   const { sim, store } = await warm(t)
   sim.stall('a', 3000)
   const [early, late] = [new AbortController(), new AbortController()]
@@ -101,7 +101,7 @@ test('P18: each operation keeps its signal and its deadline', async (t) => {
   t.is(await sim.settle(store.get('early')), undefined)
 })
 
-test('P18: after a lost reply, no put of the batch is sent again, and each get is', async (t) => {
+test('P18: if the reply to a batch is lost, its gets are retried but its puts are not', async (t) => {
   const { sim, store, requests } = await warm(t)
   const lost = new Set()
   interceptStore(sim.node('c'), async (kind, _, send) => {
@@ -123,7 +123,7 @@ test('P18: after a lost reply, no put of the batch is sent again, and each get i
   t.deepEqual([countOf(requests, 'commit', 'puts'), lost.size], [2, 2])
 })
 
-test('P18: the error of one key stays with that key', async (t) => {
+test('P18: an error for one key does not fail the other operations of its batch', async (t) => {
   const commits = []
   const fail = (code, outcome) => Promise.reject(new ZmqnetError({ code, outcome, message: 'it fails' }))
   const change = (engine) => ({
@@ -158,7 +158,7 @@ test('P18: the error of one key stays with that key', async (t) => {
   )
 })
 
-test('P18: the engine gets many keys in one request, and large values are not read twice', async (t) => {
+test('P18: batched gets read many keys per engine request, and stop rereading values known to be large', async (t) => {
   const read = { requests: 0, keys: 0 }
   const change = (engine) => ({
     read(range, ms) {
@@ -187,14 +187,14 @@ test('P18: the engine gets many keys in one request, and large values are not re
   t.is(await readLarge(), 40)
 })
 
-test('P18: a node that closes finishes the operations of its open batch', async (t) => {
+test('P18: a closing node completes the puts of its pending batch', async (t) => {
   const { sim, store } = await warm(t)
   const ends = endsOf(times(20, (index) => store.put(`n/${index}`, 1)))
   await sim.stop('c')
   t.deepEqual(await ends, Array(20).fill('ok'))
 })
 
-test('P18: keys beyond a page that the engine has cut short are not taken for missing', async (t) => {
+test('P18: batched gets do not report keys as missing if the engine returns a partial page', async (t) => {
   const change = (engine) => ({
     async read(range, ms) {
       const page = await engine.read(range, ms)
@@ -210,7 +210,7 @@ test('P18: keys beyond a page that the engine has cut short are not taken for mi
   )
 })
 
-test('P18: the puts of a client that computes past their deadline are NOT_SENT, as in 0.8', async (t) => {
+test('P18: batched puts fail with NOT_SENT if the client blocks past their deadline, as in release 0.8', async (t) => {
   const { sim, store } = await warm(t, { isClient: true })
   const ends = endsOf(times(3, (index) => store.put(`n/${index}`, 1, { deadline: 400 })))
   sim.stall('client-1', 600)

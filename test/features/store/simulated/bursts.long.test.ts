@@ -7,7 +7,7 @@ import { holder, scene, times } from './scene.ts'
 
 const WORK_MS = 200
 
-test('P8: a short wait gives a store that restarts its time', async (t) => {
+test('P8: lock() with a short "wait" still succeeds across a restart of the store', async (t) => {
   const { sim, storeOf } = await scene(t, { store: ['a'] })
   await sim.stop('a')
   const taken = Promise.all([0, 200].map((wait) => storeOf('c').lock(`x${wait}`, () => wait, { wait })))
@@ -16,7 +16,7 @@ test('P8: a short wait gives a store that restarts its time', async (t) => {
   t.deepEqual(await sim.settle(taken), [0, 200])
 })
 
-test('P8: LOCK_BUSY names a holder, also behind more waiters than a line takes', async (t) => {
+test('P8: LOCK_BUSY names the lock holder, even if the wait queue is full', async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   holder(sim, storeOf('d'), 'x')
   await sim.run(100)
@@ -25,14 +25,14 @@ test('P8: LOCK_BUSY names a holder, also behind more waiters than a line takes',
   t.deepEqual([code, message], ['LOCK_BUSY', 'Cannot lock "x": "d" holds it'])
 })
 
-test('a nested lock says that this node holds it', async (t) => {
+test('a nested lock() of the same name fails, and explains that locks are not reentrant', async (t) => {
   const { storeOf, failure } = await scene(t)
   const store = storeOf('c')
   const { message } = await failure(store.lock('x', () => store.lock('x', () => {}, { wait: 100 })))
   t.regex(message, /this node holds it itself, and a lock is not reentrant/)
 })
 
-test('unlock needs the token of the holder, and hands the lock to its waiter', async (t) => {
+test("unlock() requires the holder's fencing token, and passes the lock to the next waiter", async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   const first = holder(sim, storeOf('c'), 'x')
   await sim.run(100)
@@ -50,7 +50,7 @@ test('unlock needs the token of the holder, and hands the lock to its waiter', a
 })
 
 for (const store of [['a'], ['a', 'b']])
-  test(`P9: each process gets its share of the updates of one key (${store} serve)`, async (t) => {
+  test(`P9: concurrent update() calls on one key are shared fairly among processes (store on ${store})`, async (t) => {
     const { sim, storeOf } = await scene(t, { store })
     const stores = [...['a', 'b', 'c'].map(storeOf), (await sim.client('d')).store]
     const counts = stores.map(() => 0)
@@ -63,7 +63,7 @@ for (const store of [['a'], ['a', 'b']])
     t.true(Math.min(...counts) >= 50, `${counts}`)
   })
 
-test('P9: a slow function gets its turn beside a quick one', async (t) => {
+test('P9: an update() with a slow function is not starved by fast updates of the same key', async (t) => {
   const { sim, storeOf } = await scene(t, { store: ['a'] })
   let isDone = false
   const quick = async () => {
@@ -77,7 +77,7 @@ test('P9: a slow function gets its turn beside a quick one', async (t) => {
   t.is((await sim.settle(storeOf('a').get('n'))).value % 1, 0.5)
 })
 
-test('P9: conflicts do not extend the time of an update, and the next one has its own', async (t) => {
+test('P9: conflicts do not extend the deadline of update(), and the next queued update gets a full one', async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   const store = storeOf('c')
   const lastConflictAt = sim.now + 9500
@@ -95,7 +95,7 @@ test('P9: conflicts do not extend the time of an update, and the next one has it
   t.is((await sim.settle(next)).value, 11)
 })
 
-test('P9: an update that fails or hangs does not use up the time of those behind it', async (t) => {
+test('P9: an update() that fails or times out does not use up the deadline of those queued behind it', async (t) => {
   const { sim, storeOf } = await scene(t)
   const slow = (ms, result) => storeOf('c').update('n', (value) => sim.sleep(ms).then(() => result(value)))
   const add = (value = 0) => value + 1
@@ -112,7 +112,7 @@ test('P9: an update that fails or hangs does not use up the time of those behind
   )
 })
 
-test('P9: without a store, the updates of a line fail together, and later ones work', async (t) => {
+test('P9: while the store is down, queued updates fail together with STORE_UNAVAILABLE, and later ones succeed', async (t) => {
   const { sim, storeOf } = await scene(t, { store: ['a'] })
   const add = () => storeOf('c').update('n', (value = 0) => value + 1)
   sim.crash('a')

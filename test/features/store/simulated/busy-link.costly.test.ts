@@ -34,13 +34,13 @@ for (const isClient of [false, true])
   for (const megabits of [10, 2]) {
     const where = `${isClient ? 'a client' : 'a member'} at ${megabits} Mbit/s`
     for (const [name, { start, ...direction }] of Object.entries(LOADS))
-      test(`R21: ${name} do not cost ${where} its lock`, async (t) => {
+      test(`R21: ${where} keeps its lock while large ${name} saturate the link`, async (t) => {
         const { sim, party, held } = await busy(t, isClient, megabits * 125_000, direction)
         await sim.settle(Promise.all(start(party)), 120_000)
         t.is(held.until, undefined)
       })
 
-    test(`R21: subscriptions do not cost ${where} its lock`, async (t) => {
+    test(`R21: ${where} keeps its lock while large published messages saturate the link`, async (t) => {
       const { sim, party, held } = await busy(t, isClient, megabits * 125_000, { from: 'a' })
       const got = []
       await sim.settle(Promise.all(times(32, (n) => party.subscribe(`t/${n}`, () => got.push(n)))))
@@ -50,7 +50,7 @@ for (const isClient of [false, true])
     })
   }
 
-test('R21: the header lets only the reply to a renewal pass', async (t) => {
+test('R21: the header zmqnet.urgent prioritizes the reply to a lock renewal, but not to a read', async (t) => {
   const { sim, party } = await busy(t, true, 1_250_000, { from: 'a' })
   let count = 0
   for (const reply of LOADS.replies.start(party)) void reply.then(() => (count += 1))

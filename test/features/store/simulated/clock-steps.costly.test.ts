@@ -16,7 +16,7 @@ async function holding(t, options = {}) {
 }
 
 for (const ttl of [500, 10_000, HOUR_MS])
-  test(`P5: after a step forward, writes wait for a prompt renewal (ttl ${ttl})`, async (t) => {
+  test(`P5: after the wall clock jumps forward, writes under a lock wait for a renewal and succeed (ttl ${ttl})`, async (t) => {
     const { sim, store, held, lock } = await holding(t, { ttl })
     sim.skew('c', { wallAheadMs: HOUR_MS })
     t.false(lock.held)
@@ -29,7 +29,7 @@ for (const ttl of [500, 10_000, HOUR_MS])
     t.is(await sim.settle(held.done), 'done')
   })
 
-test('P5: work that has seen the doubt succeeds when it goes on with a write', async (t) => {
+test('P5: lock() succeeds if its callback sees lock.held false after a clock jump, but then completes a write', async (t) => {
   const { sim, store, held, lock } = await holding(t)
   sim.skew('c', { wallAheadMs: HOUR_MS })
   t.false(lock.held)
@@ -38,7 +38,7 @@ test('P5: work that has seen the doubt succeeds when it goes on with a write', a
   t.is(await sim.settle(held.done), 'done')
 })
 
-test('P5: a step back or a small step leaves a lock held', async (t) => {
+test('P5: a lock stays held if the wall clock jumps backward, or only slightly forward', async (t) => {
   const { sim, lock } = await holding(t)
   for (const wallAheadMs of [2000, -HOUR_MS]) {
     sim.skew('c', { wallAheadMs })
@@ -48,7 +48,7 @@ test('P5: a step back or a small step leaves a lock held', async (t) => {
   t.true(lock.held)
 })
 
-test('P5: a step without a prompt renewal ends the lock, and no write is sent', async (t) => {
+test('P5: if a lock cannot be renewed promptly after a clock jump, writes are not sent and fail with LOCK_LOST', async (t) => {
   const { sim, store, lock, failure } = await holding(t, { ttl: 60_000 })
   sim.partition(['c'], ['a', 'b', 'd'])
   sim.skew('c', { wallAheadMs: HOUR_MS })
@@ -59,7 +59,7 @@ test('P5: a step without a prompt renewal ends the lock, and no write is sent', 
   t.regex(message, /wall clock/)
 })
 
-test('P5: a machine that has slept never holds the lock beside its successor', async (t) => {
+test('P5: after a system sleep, the old lock holder sees lock.held false and cannot write beside its successor', async (t) => {
   const { sim, storeOf, store, lock, failure } = await holding(t)
   sim.skew('c', { rate: 0.1 })
   const next = holder(sim, storeOf('d'), 'x')
@@ -70,7 +70,7 @@ test('P5: a machine that has slept never holds the lock beside its successor', a
   t.deepEqual([lock.held, lock.signal.aborted, next.lock.held], [false, true, true])
 })
 
-test('P5: work that a step has made stop halfway is no success', async (t) => {
+test('P5: lock() fails with LOCK_LOST if a clock jump makes its callback stop early', async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   const done = storeOf('c').lock('x', async (lock) => {
     while (lock.held) await sim.sleep(WORK_MS)
@@ -81,7 +81,7 @@ test('P5: work that a step has made stop halfway is no success', async (t) => {
   t.is((await failure(done)).code, 'LOCK_LOST')
 })
 
-test('P5: after a step, only the leaders that have stopped start again', async (t) => {
+test('P5: after a clock jump, only the exclusive tasks that stopped on lock.held are restarted', async (t) => {
   const { sim } = await scene(t)
   const node = sim.node('c')
   const tasks = {

@@ -49,7 +49,7 @@ function repeat(sim, operations) {
   return () => sim.settle(Promise.all(loops, Object.assign(state, { isOver: true })))
 }
 
-test('P15: 10,000 increments at once share few commits of a slow engine, and a watch sees those', async (t) => {
+test('P15: 10,000 concurrent increments share under 100 commits of a slow engine, and a watch sees the total', async (t) => {
   const { sim, storeOf, engine } = await slowScene(t, { store: ['a'] })
   const { store: client } = await sim.client('c')
   const seen = watcher(storeOf('d'), 'n')
@@ -64,7 +64,7 @@ test('P15: 10,000 increments at once share few commits of a slow engine, and a w
   t.like(seen.items.at(-1).changes, [{ value: 10_000 }])
 })
 
-test('P15: a burst of increments of different keys waits in line', async (t) => {
+test('P15: a burst of 1,200 increments on 600 keys completes with the correct values', async (t) => {
   const { sim, storeOf } = await scene(t)
   const replies = times(1200, (index) => storeOf('a').increment(`k/${index % 600}`, -2, { ttl: HOUR }))
   t.deepEqual(sorted(await sim.settle(Promise.all(replies))), [
@@ -73,7 +73,7 @@ test('P15: a burst of increments of different keys waits in line', async (t) => 
   ])
 })
 
-test('P15: only the increment that makes a key sets its lifetime, also without a pause', async (t) => {
+test('P15: only the increment that creates a key sets its ttl, even under continuous increments', async (t) => {
   const { sim, storeOf } = await scene(t)
   const starts = []
   const count = (name) => async () => {
@@ -88,7 +88,7 @@ test('P15: only the increment that makes a key sets its lifetime, also without a
   t.like(await sim.settle(storeOf('c').get('plain')), { value: 2, expiresIn: undefined })
 })
 
-test('P15: an overflow, a lost lock, an abort or a short deadline fails only its caller', async (t) => {
+test('P15: an overflow, lost lock, abort or short deadline fails only that increment, not its batch', async (t) => {
   const { sim, storeOf, engine, stored } = await slowScene(t, { store: ['a'] })
   const store = storeOf('a')
   const [held, lost] = ['held', 'lost'].map((name) => holder(sim, store, name, { ttl: HOUR }))
@@ -124,7 +124,7 @@ test('P15: an overflow, a lost lock, an abort or a short deadline fails only its
   t.is(await stored(), 112)
 })
 
-test('P15: a value that is no safe integer fails the increment, but not a touch beside it', async (t) => {
+test('P15: increment() rejects a stored value that is not a safe integer, but a concurrent touch() succeeds', async (t) => {
   const { sim, storeOf } = await scene(t)
   const store = storeOf('c')
   for (const value of [0.5, '7', null, 2n ** 60n, 2 ** 53, { n: 1 }, Buffer.alloc(2 ** 18, 7)]) {
@@ -144,7 +144,7 @@ test('P15: a value that is no safe integer fails the increment, but not a touch 
   )
 })
 
-test('P15: an increment in doubt is not repeated, and the next batch reads what it has left', async (t) => {
+test('P15: an increment with an unknown outcome is not retried, and the next one rereads the value', async (t) => {
   const { sim, engine } = await slowScene(t, { store: ['a'] })
   const { store } = await sim.client('c')
   Object.assign(engine, { isTorn: true, commitMs: 100 })
@@ -154,7 +154,7 @@ test('P15: an increment in doubt is not repeated, and the next batch reads what 
   t.deepEqual(ends, ['STORE_UNAVAILABLE unknown', 2])
 })
 
-test('P15: a key that ends or changes between the read and the commit is not brought back', async (t) => {
+test('P15: increment() and touch() do not restore a value that expires or changes between read and commit', async (t) => {
   const { sim, storeOf, engine, stored } = await slowScene(t)
   const [a, b, c] = ['a', 'b', 'c'].map(storeOf)
   engine.readMs = 50
@@ -174,7 +174,7 @@ test('P15: a key that ends or changes between the read and the commit is not bro
     }
 })
 
-test('P14: no read misses a key whose touch is on its way at its last moment', async (t) => {
+test('P14: get() and list() still see a key whose touch() is in flight when its ttl ends', async (t) => {
   const { sim, storeOf, engine } = await slowScene(t, { store: ['a'] })
   const store = storeOf('a')
   await sim.settle(store.put('n', 7, { ttl: 100 }))
@@ -185,7 +185,7 @@ test('P14: no read misses a key whose touch is on its way at its last moment', a
   t.like(await sim.settle(all), [true, { value: 7 }, { entries: [{ value: 7 }] }])
 })
 
-test('P15: increments without a pause starve no update, and no write that keeps a lifetime', async (t) => {
+test('P15: continuous increments do not starve update() or put() with ttl "keep"', async (t) => {
   const { sim, storeOf } = await scene(t, { store: ['a'] })
   const stop = repeat(
     sim,
@@ -201,7 +201,7 @@ test('P15: increments without a pause starve no update, and no write that keeps 
 })
 
 for (const writer of ['a', 'b'])
-  test(`P15: puts without a pause at "${writer}" starve no increment or touch`, async (t) => {
+  test(`P15: continuous puts from member "${writer}" do not starve increment() or touch()`, async (t) => {
     const { sim, storeOf } = await scene(t)
     const stop = repeat(sim, [() => storeOf(writer).put('n', 7), () => storeOf(writer).put('n', 7)])
     await sim.run(50)
@@ -210,7 +210,7 @@ for (const writer of ['a', 'b'])
     await stop()
   })
 
-test('P11: an increment does not add to a value that a restore has lost', async (t) => {
+test('P11: increment() does not add to a stale value that it read before a restore from backup', async (t) => {
   const { sim, storeOf, engine, disk, stored } = await slowScene(t, { store: ['a'] })
   await sim.settle(storeOf('c').put('n', 1))
   disk.backUp()

@@ -24,14 +24,14 @@ async function distant(t, value: unknown = 1) {
   return { sim, storeOf, read, countRoundTrips }
 }
 
-test('P19: a burst of small reads takes one round trip, also after idle', async (t) => {
+test('P19: small reads by 100 clients take one round trip to a distant store, also after an idle period', async (t) => {
   const { sim, countRoundTrips } = await distant(t, Buffer.alloc(4000))
   const counts = [await countRoundTrips(), await countRoundTrips()]
   await sim.run(2000)
   t.deepEqual([...counts, await countRoundTrips()], [1, 1, 1])
 })
 
-test('P19: large reads that follow small ones do not fill a thin link', async (t) => {
+test('P19: large reads that follow small ones do not starve calls on a slow link', async (t) => {
   const { sim, storeOf, read } = await distant(t)
   await sim.settle(storeOf('a').put('photo', Buffer.alloc(100_000)))
   sim.node('a').handle('ping', () => 'pong')

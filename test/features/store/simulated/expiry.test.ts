@@ -15,7 +15,7 @@ async function linesOf(store) {
   return lines
 }
 
-test('P14: a key expires as a revision, within a second after its ttl', async (t) => {
+test('P14: a key expires within a second after its ttl, and a watch sees a deletion with expired: true', async (t) => {
   const { sim, storeOf } = await scene(t)
   const store = storeOf('c')
   const seen = watcher(storeOf('d'), '')
@@ -41,7 +41,7 @@ test('P14: a key expires as a revision, within a second after its ttl', async (t
   )
 })
 
-test('P14: no read or condition sees an overdue key that is not deleted yet', async (t) => {
+test('P14: reads and transaction conditions treat an expired key as absent before it is deleted', async (t) => {
   const { sim, storeOf } = await scene(t)
   const store = storeOf('b')
   const overdue = async () => {
@@ -58,7 +58,7 @@ test('P14: no read or condition sees an overdue key that is not deleted yet', as
   t.is((await sim.settle(store.update('k', (value = 10) => value + 1))).value, 11)
 })
 
-test('P14: a write without ttl makes a key permanent, also through a restart', async (t) => {
+test('P14: put() without a ttl makes an expiring key permanent, also across a restart', async (t) => {
   const { sim, storeOf } = await scene(t, { store: ['a'] })
   await sim.settle(storeOf('c').transaction({ put: { stays: 1, goes: 1 }, ttl: 5000 }))
   await sim.settle(storeOf('c').put('stays', 2))
@@ -73,7 +73,7 @@ test('P14: a write without ttl makes a key permanent, also through a restart', a
   t.deepEqual(Object.keys(await sim.settle(storeOf('c').get('stays'))), ['value', 'revision'])
 })
 
-test('P14: "keep" leaves the end of a lifetime where it is, also in a burst at two members', async (t) => {
+test('P14: ttl "keep" preserves the expiry time of a key, even in a burst of writes through two members', async (t) => {
   const { sim, storeOf } = await scene(t)
   const [a, b] = [storeOf('a'), storeOf('b')]
   sim.skew('b', { wallAheadMs: -HOUR })
@@ -91,7 +91,7 @@ test('P14: "keep" leaves the end of a lifetime where it is, also in a burst at t
   t.false('expiresIn' in (await sim.settle(a.get('new'))))
 })
 
-test('P14: a wall clock that is ahead, or that steps, ends no lifetime at a running member', async (t) => {
+test('P14: a wall clock that is ahead or jumps forward does not expire a key early on a running member', async (t) => {
   const { sim, storeOf } = await scene(t)
   sim.skew('b', { wallAheadMs: HOUR })
   await sim.settle(storeOf('a').put('k', 1, { ttl: 5000 }))
@@ -101,7 +101,7 @@ test('P14: a wall clock that is ahead, or that steps, ends no lifetime at a runn
   for (const name of ['a', 'b']) t.like(await sim.settle(storeOf(name).get('k')), { value: 1 })
 })
 
-test('P14: a member that learns of a key late counts the time that has passed', async (t) => {
+test('P14: a serving member that learns of a key late subtracts the elapsed time from its ttl', async (t) => {
   const { sim, storeOf } = await scene(t)
   sim.cutStore('b')
   await sim.settle(storeOf('a').transaction({ put: { k: 1, l: 1 } }, { ttl: 3000 }))
@@ -112,7 +112,7 @@ test('P14: a member that learns of a key late counts the time that has passed', 
   t.like(await sim.settle(Promise.all(asked)), [undefined, { ok: true }])
 })
 
-test('P14: lifetimes run on while no member serves, and a list skips pages of overdue keys', async (t) => {
+test('P14: a ttl keeps running while the store is down, and list() skips whole pages of expired keys', async (t) => {
   const { sim, storeOf } = await scene(t, { store: ['a'] })
   const store = storeOf('c')
   const put = (page) => Object.fromEntries(times(50, (n) => [`old/${page}/${n}`, n]))
@@ -126,7 +126,7 @@ test('P14: lifetimes run on while no member serves, and a list skips pages of ov
   t.true(page.entries[0].expiresIn < 50_000)
 })
 
-test('P14: a key that is loaded with a clock that is behind gets at most its ttl', async (t) => {
+test('P14: a member whose clock is behind never extends a loaded key beyond its ttl', async (t) => {
   const { sim, storeOf } = await scene(t)
   sim.crash('b')
   sim.skew('a', { wallAheadMs: HOUR })
@@ -136,7 +136,7 @@ test('P14: a key that is loaded with a clock that is behind gets at most its ttl
   t.true((await sim.settle(storeOf('b').get('k'))).expiresIn <= 5000)
 })
 
-test('P14: an import keeps the lifetimes of its export, and skips what is overdue', async (t) => {
+test('P14: import() keeps the expiry times of the export, and skips expired keys', async (t) => {
   const { sim, storeOf } = await scene(t)
   const store = storeOf('c')
   await sim.settle(Promise.all(times(120, (n) => store.put(`k/${n}`, Buffer.of(n), { ttl: HOUR }))))
@@ -154,7 +154,7 @@ test('P14: an import keeps the lifetimes of its export, and skips what is overdu
   t.is(await sim.settle(store.get('short')), undefined)
 })
 
-test('P14: a wrong ttl is an error with its cure, and writes nothing', async (t) => {
+test('P14: an invalid ttl fails with an error that names the remedy, and writes nothing', async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   const store = storeOf('c')
   const many = Object.fromEntries(times(51, (n) => [n, n]))

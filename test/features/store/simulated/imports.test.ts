@@ -33,7 +33,7 @@ async function interrupted(t) {
   return { ...made, store, said, warnings }
 }
 
-test('P13: a store says that an import has not finished, until the same one runs again', async (t) => {
+test('P13: store.status() warns of an unfinished import until the same import is run again', async (t) => {
   const { sim, store, warnings } = await interrupted(t)
   t.deepEqual(await warnings(), ['import', 'import'])
   await sim.stop('b')
@@ -46,7 +46,7 @@ test('P13: a store says that an import has not finished, until the same one runs
   t.deepEqual(await warnings(), ['', ''])
 })
 
-test('P13: a member reports an unfinished import once, and not while it is young', async (t) => {
+test('P13: a member emits store:incomplete once for an unfinished import, but not in the first 50 s', async (t) => {
   const { sim, said } = await interrupted(t)
   await sim.run(50_000)
   t.deepEqual(said, [])
@@ -55,7 +55,7 @@ test('P13: a member reports an unfinished import once, and not while it is young
   t.regex(said[0], /import of the store "source" has not finished.*run it again/)
 })
 
-test('P13: another export needs merge, and only one of the same store ends the warning', async (t) => {
+test('P13: after an unfinished import, another export needs merge, and clears the warning only if from the same store', async (t) => {
   const { sim, store, warnings, failure } = await interrupted(t)
   for (const other of [{ token: 2 }, { id: 'other' }])
     t.regex((await failure(store.import(exportOf(other)))).message, /has keys already/)
@@ -65,7 +65,7 @@ test('P13: another export needs merge, and only one of the same store ends the w
   t.deepEqual(await warnings(), ['', ''])
 })
 
-test('P13: an export of a store with an unfinished import has only its values', async (t) => {
+test('P13: export() of a store with an unfinished import contains only user keys, not the import marker', async (t) => {
   const { sim, store } = await interrupted(t)
   const keys: unknown[] = []
   const read = async () => {

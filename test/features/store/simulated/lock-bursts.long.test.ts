@@ -31,7 +31,7 @@ for (const [clients, each, commitMs, ttl] of [
   [4, 30, 100, 10_000],
   [100, 1, 30, 3000],
 ])
-  test(`P8: ${clients} clients need two commits of ${commitMs} ms a lock, and a leader stays`, async (t) => {
+  test(`P8: a lock burst of ${clients} clients costs two ${commitMs} ms commits per lock, and a held lock is kept`, async (t) => {
     const { sim, storeOf, stores, seen } = await slowScene(t, clients, () => commitMs)
     const leader = holder(sim, storeOf('d'), 'leader', { ttl })
     await sim.run(500)
@@ -42,7 +42,7 @@ for (const [clients, each, commitMs, ttl] of [
   })
 
 for (const clients of [1, 6, 60])
-  test(`P8: new locks of ${clients} clients wait while renewals are late, and none is lost`, async (t) => {
+  test(`P8: new locks of ${clients} clients wait while renewals are late, so that no held lock is lost`, async (t) => {
     const { sim, stores } = await slowScene(t, clients, ({ writes }) => writes.length / 2)
     const jobs = times(2000, (index) =>
       stores[index % clients].lock(`x${index}`, () => sim.sleep(WORK_MS), { ttl: 1000 }),
@@ -52,7 +52,7 @@ for (const clients of [1, 6, 60])
     t.is(failed.length, 0, failed[0]?.reason.message)
   })
 
-test('P8: a burst of locks is done when the engine turns slow in its middle', async (t) => {
+test('P8: a burst of 1,000 locks completes although the engine becomes slow midway', async (t) => {
   let commits = 0
   const change = (engine) => ({
     async commit(transaction, ms) {
@@ -66,7 +66,7 @@ test('P8: a burst of locks is done when the engine turns slow in its middle', as
   t.is((await sim.settle(Promise.all(jobs), 120_000)).length, 1000)
 })
 
-test('P8: a read does not wait behind writes that hang', async (t) => {
+test('P8: get() does not wait behind puts that hang in the engine', async (t) => {
   const { sim, stores } = await slowScene(t, 1, () => 60_000)
   void Promise.allSettled(times(20, (index) => stores[0].put(`k${index}`, index)))
   t.is(await sim.settle(stores[0].get('k0'), 500), undefined)

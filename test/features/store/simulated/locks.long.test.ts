@@ -8,7 +8,7 @@ import { aborted, holder, scene, times } from './scene.ts'
 /** Virtual durations of work. */
 const [SHORT_MS, STOP_MS, WORK_MS] = [1, 300, 700]
 
-test('waiters get a lock in the order in which they came, from members and clients', async (t) => {
+test('waiting members and clients get a lock in FIFO order, with rising fencing tokens', async (t) => {
   const { sim, storeOf } = await scene(t)
   const stores = [...['a', 'b', 'c', 'd'].map(storeOf), (await sim.client('d')).store]
   const first = holder(sim, stores[0], 'x')
@@ -30,7 +30,7 @@ test('waiters get a lock in the order in which they came, from members and clien
   t.true(order.every(({ token }, index) => token > (order[index - 1] ?? first.lock).token))
 })
 
-test('a burst on one lock, and on many, is done with default options', async (t) => {
+test('600 lock() calls on one name and 5,000 on distinct names all complete with default options', async (t) => {
   const { sim, storeOf } = await scene(t, { network: { delayMs: [1, 1] } })
   let [inside, done] = [0, 0]
   const work = async () => {
@@ -47,7 +47,7 @@ test('a burst on one lock, and on many, is done with default options', async (t)
 
 for (const victim of ['a', 'b', 'c'])
   for (const fault of ['crash', 'pause'])
-    test(`the lock of a holder (${victim}, ${fault}) moves after its ttl, and not before`, async (t) => {
+    test(`after a ${fault} of its holder "${victim}", a lock passes to the next waiter only when its ttl ends`, async (t) => {
       const { sim, storeOf } = await scene(t)
       const old = holder(sim, storeOf(victim), 'x', { ttl: 6000 })
       await sim.runUntil(() => old.lock !== undefined)
@@ -63,7 +63,7 @@ for (const victim of ['a', 'b', 'c'])
       next.release()
     })
 
-test('a holder that is cut off gives up before its successor begins, and cannot write', async (t) => {
+test('a partitioned lock holder gets LOCK_LOST before its successor starts, and cannot write', async (t) => {
   const { sim, storeOf, failure } = await scene(t, { clocks: { c: { rate: 0.9, wallAheadMs: 9e6 } } })
   const old = holder(sim, storeOf('c'), 'x')
   await sim.run(5000)
@@ -80,7 +80,7 @@ test('a holder that is cut off gives up before its successor begins, and cannot 
   next.release()
 })
 
-test('the store refuses a write of a holder that still believes in its lock', async (t) => {
+test("the store rejects a stale holder's write with LOCK_LOST, even while its lock.held is still true", async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   sim.skew('c', { rate: 0.1 })
   const old = holder(sim, storeOf('c'), 'x', { ttl: 2000 })
@@ -100,7 +100,7 @@ test('the store refuses a write of a holder that still believes in its lock', as
 
 for (const fault of ['crash', 'pause', 'stop', 'cutStore'])
   for (const server of ['a', 'b'])
-    test(`locks outlast the ${fault} of the serving member ${server}`, async (t) => {
+    test(`locks stay held through an injected ${fault} of the serving member "${server}"`, async (t) => {
       const { sim, storeOf } = await scene(t)
       const stores = [storeOf('c'), (await sim.client('c')).store]
       const held = stores.map((store, index) => holder(sim, store, `x${index}`, { ttl: 3000 }))
@@ -115,7 +115,7 @@ for (const fault of ['crash', 'pause', 'stop', 'cutStore'])
       t.true(next.lock?.held)
     })
 
-test('an acquisition with an unknown outcome reads the owner back', async (t) => {
+test('lock() succeeds by rereading the owner if the reply to its commit is lost', async (t) => {
   let isLost = false
   const wrapStore = (source) => ({
     ...source,
@@ -138,7 +138,7 @@ test('an acquisition with an unknown outcome reads the owner back', async (t) =>
   t.deepEqual(locks, [{ name: 'x', holder: 'c', token: held.lock.token, ttl: 60_000 }])
 })
 
-test('waiters that gave up, died or closed do not get the lock', async (t) => {
+test('waiters that timed out, aborted, crashed or closed do not get the lock', async (t) => {
   const { sim, storeOf, failure } = await scene(t, { nodes: ['a', 'b', 'c', 'd', 'e'] })
   const first = holder(sim, storeOf('a'), 'x')
   await sim.run(200)
@@ -167,7 +167,7 @@ test('waiters that gave up, died or closed do not get the lock', async (t) => {
   )
 })
 
-test('a planned stop finishes the work under a lock, and frees the lock', async (t) => {
+test('close() lets the work under a lock finish, and then releases the lock', async (t) => {
   const { sim, storeOf } = await scene(t)
   const client = await sim.client('c')
   const parties = [
@@ -207,7 +207,7 @@ async function electing(t, options = {}) {
   return { ...holder, runs }
 }
 
-test('an exclusive task never runs twice, in a rolling restart or a partition', async (t) => {
+test('an exclusive task never runs on two nodes at once, in a rolling restart or a partition', async (t) => {
   const { sim, runs } = await electing(t)
   for (let round = 0; round < 4; round++) {
     const { name } = runs.at(-1)
@@ -246,7 +246,7 @@ test('an exclusive task that fails moves to another node', async (t) => {
   t.not(runs[1].name, broken)
 })
 
-test('an exclusive task without a store does not run, and says why once', async (t) => {
+test('without a store, an exclusive task does not run, and each node emits store:problem once', async (t) => {
   const { sim, runs } = await electing(t, { store: false })
   await sim.run(30_000)
   t.deepEqual(runs, [])
@@ -258,7 +258,7 @@ test('an exclusive task without a store does not run, and says why once', async 
 })
 
 for (const fault of ['stall', 'pause'])
-  test(`the ${fault} of a serving member delays free locks briefly, and leaves none held`, async (t) => {
+  test(`a ${fault} of a serving member delays lock() only briefly, and leaves no lock held`, async (t) => {
     const { sim, storeOf } = await scene(t)
     const faultAt = sim.now
     sim[fault]('b', 10_000)
@@ -272,7 +272,7 @@ for (const fault of ['stall', 'pause'])
     t.deepEqual((await sim.settle(storeOf('c').status())).locks, [])
   })
 
-test('the only serving member gives locks, although it is blocked again and again', async (t) => {
+test('lock() succeeds although the event loop of the only serving member is blocked repeatedly', async (t) => {
   const { sim, storeOf } = await scene(t, { store: ['a'] })
   for (let at = 0; at < 30_000; at += 1550) sim.after(at, () => sim.stall('a', 1500))
   await t.notThrowsAsync(

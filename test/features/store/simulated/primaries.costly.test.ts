@@ -63,7 +63,7 @@ async function promoted(t) {
   return { ...made, ...engines, engines, old, next, events, stopped }
 }
 
-test('P16: members that reach different primaries for 10 s write nothing more, and say why', async (t) => {
+test('P16: members that reach different database primaries for 10 s reject writes, and report the split brain', async (t) => {
   const { sim, storeOf, failure, old, next, events, stopped } = await promoted(t)
   await sim.settle(storeOf('a').put('expires', 1, { ttl: 20_000 }))
   await sim.run(9000)
@@ -87,11 +87,11 @@ test('P16: members that reach different primaries for 10 s write nothing more, a
 })
 
 for (const [ending, end] of Object.entries({
-  'both reach the new one': ({ a, next }) => a.move(next),
-  'the old one stops': ({ a }) => a.move(undefined),
-  'the member at the old one dies': ({ sim }) => sim.crash('a'),
+  'both members reach the new primary': ({ a, next }) => a.move(next),
+  'the old primary stops': ({ a }) => a.move(undefined),
+  'the member at the old primary dies': ({ sim }) => sim.crash('a'),
 }))
-  test(`P16: when ${ending}, the store goes on as after a restore`, async (t) => {
+  test(`P16: the store recovers from a split brain, with higher tokens and reset watches, when ${ending}`, async (t) => {
     const made = await promoted(t)
     const { sim, storeOf, events } = made
     const seen = watcher(storeOf('c'), '')
@@ -119,7 +119,7 @@ for (const [ending, end] of Object.entries({
   })
 
 for (const [what, happen] of Object.entries({
-  'follows after 8 s': ({ sim, a, next }) => sim.after(8000, () => a.move(next)),
+  'switches to the new one after 8 s': ({ sim, a, next }) => sim.after(8000, () => a.move(next)),
   'is cut off from the database': ({ a }) => a.move(undefined),
   'is dead': ({ sim }) => sim.crash('a'),
   'is frozen': ({ sim }) => sim.pause('a'),
@@ -128,7 +128,7 @@ for (const [what, happen] of Object.entries({
     a.move(next)
   },
 }))
-  test(`P16: a member that ${what} stops nobody with its old primary`, async (t) => {
+  test(`P16: a member at the old database primary does not block the writes of others if it ${what}`, async (t) => {
     const made = await promoted(t)
     happen(made)
     await made.sim.run(30_000)
@@ -143,7 +143,7 @@ function restartAt({ sim, engines }, server) {
   return sim.restart('b')
 }
 
-test('P16: a member that starts during a conflict confirms no write', async (t) => {
+test('P16: a member that starts during a split brain confirms no write', async (t) => {
   const made = await promoted(t)
   const { sim, storeOf, failure, next } = made
   await sim.run(15_000)
@@ -157,7 +157,7 @@ test('P16: a member that starts during a conflict confirms no write', async (t) 
   t.like(await failure(storeOf('b').lock('job', () => {})), { code: 'STORE_UNAVAILABLE' })
 })
 
-test('P16: a member that starts during a conflict waits for the metadata of the peers it has reached', async (t) => {
+test("P16: a member that starts during a split brain waits for its peers' metadata before accepting a write", async (t) => {
   const made = await promoted(t)
   const { sim, storeOf, next } = made
   await sim.run(15_000)
@@ -175,7 +175,7 @@ test('P16: a member that starts during a conflict waits for the metadata of the 
   t.regex(error.message, REASON)
 })
 
-test('P16: a member that starts during a failover waits for the others, and reports no conflict', async (t) => {
+test('P16: a member that starts during a database failover waits for the others, and reports no split brain', async (t) => {
   const made = await promoted(t)
   const { sim, storeOf, a, next, stopped } = made
   await restartAt(made, next)

@@ -26,7 +26,7 @@ async function slowScene(t) {
   return made
 }
 
-test('P12: locks are kept although they need more renewals than the engine has commits', async (t) => {
+test('P12: 300 locks stay held although their renewal rate exceeds the commit rate of the engine', async (t) => {
   const { sim } = await slowScene(t)
   const { store } = await sim.client('c')
   const holders = times(300, (index) => holder(sim, store, `x${index}`, { ttl: TTL_MS }))
@@ -34,7 +34,7 @@ test('P12: locks are kept although they need more renewals than the engine has c
   t.is(holders.filter(({ lock }) => lock?.held).length, 300)
 })
 
-test('P12: of locks that are renewed together, only the one that was freed is lost', async (t) => {
+test('P12: unlock() of one lock does not affect the other locks in its renewal batch', async (t) => {
   const { sim, storeOf } = await scene(t)
   const holders = times(5, (index) => holder(sim, storeOf('c'), `x${index}`, { ttl: TTL_MS }))
   await sim.run(TTL_MS)

@@ -47,9 +47,13 @@ async function* linesWith(tasks) {
   }
 }
 
-const BACKUPS = { 'before it': 0, 'in its middle': 150, 'of an empty engine': -1 }
+const BACKUPS = {
+  'from before the import': 0,
+  'from the middle of the import': 150,
+  'of an empty engine': -1,
+}
 for (const [when, line] of Object.entries(BACKUPS))
-  test(`P13: an import fails and leaves its warning when a backup ${when} is put back`, async (t) => {
+  test(`P13: import() fails and leaves a status warning if a backup ${when} is restored meanwhile`, async (t) => {
     const { sim, disk, store, count, failure } = await restorable(t)
     const restore = async () => {
       // No engine is restored in no time (P11). Other writes hide that the revision has fallen.
@@ -66,7 +70,7 @@ for (const [when, line] of Object.entries(BACKUPS))
     t.is(await count(), 350)
   })
 
-test('P13: an import goes on through a restart of all serving members', async (t) => {
+test('P13: import() completes across a restart of all serving members', async (t) => {
   const { sim, store, count } = await restorable(t)
   const restart = async () => {
     for (const name of ['a', 'b']) sim.crash(name)
@@ -77,7 +81,7 @@ test('P13: an import goes on through a restart of all serving members', async (t
   t.is(await count(), 350)
 })
 
-test('P3: watches and writes wait for a member that notices another store late', async (t) => {
+test('P3: watches and writes wait for a member that is late to notice that the store was replaced', async (t) => {
   const { sim, disk, cut, store } = await restorable(t)
   await sim.settle(store.put('old', 1))
   const seen = watcher(store, '')
@@ -97,7 +101,7 @@ test('P3: watches and writes wait for a member that notices another store late',
   )
 })
 
-test('P3: a member that keeps the former store is a conflict after 10 s', async (t) => {
+test('P3: get() fails with STORE_CONFLICT if a member still reports the replaced store after 10 s', async (t) => {
   const { sim, disk, cut, store, failure } = await restorable(t)
   cut.isOn = true
   await disk.restore()

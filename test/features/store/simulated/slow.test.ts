@@ -7,7 +7,7 @@ import { Restorable } from '../../../soak/store/restorable.ts'
 import { scene } from './scene.ts'
 
 for (const delayMs of [1100, 2100])
-  test(`P11: an engine whose answers take ${delayMs} ms costs no generation`, async (t) => {
+  test(`P11: an engine latency of ${delayMs} ms is not taken for an outage, so no new store generation starts`, async (t) => {
     const seen = { isSlow: false, generations: 0 }
     const late = async (answer) => {
       const result = await answer

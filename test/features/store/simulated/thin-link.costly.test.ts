@@ -36,24 +36,27 @@ for (const [who, start] of Object.entries(PARTIES))
     [100, test],
     [1000, longTest],
   ])
-    declare(`P19: ${count} watches of ${who} get a change once, while calls and a lock go on`, async (t) => {
-      const { sim, storeOf, sent } = await counted(t)
-      sim.setFaults({ bytesPerSecond: 1_250_000 }, { from: 'a' })
-      sim.node('a').handle('ping', () => 'pong')
-      const parties = await start(sim)
-      const watches = times(count, (index) => watcher(parties[index % parties.length].store, 'prices'))
-      const held = holder(sim, parties[0].store, 'lock', { ttl: 5000 })
-      await sim.runUntil(() => held.lock !== undefined && watches.every(({ items }) => items.length === 1))
-      await sim.settle(storeOf('a').put('prices', VALUE))
-      const isDone = () => watches.every(({ items }) => items.length === 2)
-      for (const endAt = sim.now + 240 * count; !isDone() && sim.now < endAt; await sim.run(1000))
-        t.is(await sim.settle(parties[0].call('ping', 0, { deadline: 2500 })), 'pong')
-      t.deepEqual([isDone(), held.until], [true, undefined])
-      t.true(sent.bytes < 1.1 * count * VALUE.length, `${sent.bytes} bytes`)
-    })
+    declare(
+      `P19: ${count} watches of ${who} get a change once on a slow link, without starving calls or a lock`,
+      async (t) => {
+        const { sim, storeOf, sent } = await counted(t)
+        sim.setFaults({ bytesPerSecond: 1_250_000 }, { from: 'a' })
+        sim.node('a').handle('ping', () => 'pong')
+        const parties = await start(sim)
+        const watches = times(count, (index) => watcher(parties[index % parties.length].store, 'prices'))
+        const held = holder(sim, parties[0].store, 'lock', { ttl: 5000 })
+        await sim.runUntil(() => held.lock !== undefined && watches.every(({ items }) => items.length === 1))
+        await sim.settle(storeOf('a').put('prices', VALUE))
+        const isDone = () => watches.every(({ items }) => items.length === 2)
+        for (const endAt = sim.now + 240 * count; !isDone() && sim.now < endAt; await sim.run(1000))
+          t.is(await sim.settle(parties[0].call('ping', 0, { deadline: 2500 })), 'pong')
+        t.deepEqual([isDone(), held.until], [true, undefined])
+        t.true(sent.bytes < 1.1 * count * VALUE.length, `${sent.bytes} bytes`)
+      },
+    )
 
 for (const [who, start] of Object.entries(PARTIES))
-  test(`R20: a read and a poll of ${who} are not repeated while their replies take 12 s`, async (t) => {
+  test(`R20: a get and a watch of ${who} are not retried while their replies take 12 s on a slow link`, async (t) => {
     const { sim, storeOf, sent, failure } = await counted(t)
     sim.setFaults({ bytesPerSecond: 16_000 }, { from: 'a' })
     const [{ store }] = await start(sim)
@@ -66,7 +69,7 @@ for (const [who, start] of Object.entries(PARTIES))
     t.true((await failure(store.get('prices', { deadline: 5000 }))).ms <= 5001, 'an explicit deadline holds')
   })
 
-test('R20: the subscriptions of a client get a message once, although all replies take 160 s', async (t) => {
+test('R20: 100 subscriptions of a client each get a message once, although delivery takes 160 s on a slow link', async (t) => {
   const { sim, sent } = await counted(t)
   sim.setFaults({ bytesPerSecond: 125_000 }, { from: 'a' })
   const client = await sim.client('a')
@@ -83,9 +86,9 @@ test('R20: the subscriptions of a client get a message once, although all replie
 for (const [what, read] of Object.entries({
   'get a value': ({ store }) => store.get('prices'),
   'start a watch': ({ store }) => store.watch('prices').next(),
-  'await a result': ({ jobs }, index) => jobs.result('render', `${index}`),
+  'await a job result': ({ jobs }, index) => jobs.result('render', `${index}`),
 }))
-  test(`P19: 100 clients of a member ${what} at once, while a lock goes on`, async (t) => {
+  test(`P19: a member keeps its lock while 100 of its clients ${what} at once over a slow link`, async (t) => {
     const { sim, storeOf, sent } = await counted(t)
     sim.setFaults({ bytesPerSecond: 1_250_000 }, { from: 'a' })
     await sim.settle(storeOf('a').put('prices', VALUE))

@@ -16,7 +16,7 @@ const patched = (patch) => (source, name) => ({
   },
 })
 
-test('a burst of writes is done with default options, also when it takes longer than the deadline', async (t) => {
+test('a burst of 20,000 puts completes with default options, although it outlasts the default deadline', async (t) => {
   const { sim, storeOf } = await scene(t, { network: { delayMs: [100, 100] } })
   const startedAt = sim.now
   const written = await sim.settle(
@@ -26,7 +26,7 @@ test('a burst of writes is done with default options, also when it takes longer 
   t.true(sim.now - startedAt > 10_000)
 })
 
-test('updates of one key from everywhere count each once', async (t) => {
+test('concurrent update() calls on one key from members and a client are each applied exactly once', async (t) => {
   const { sim, storeOf } = await scene(t)
   const stores = [...['a', 'b', 'c', 'd'].map(storeOf), (await sim.client('d')).store]
   const updates = times(1500, (index) => stores[index % 5].update('visits', (count = 0) => count + 1))
@@ -38,7 +38,7 @@ test('updates of one key from everywhere count each once', async (t) => {
 })
 
 for (const store of [['a'], ['a', 'b']])
-  test(`a rolling restart of ${store} fails no write, and the watches miss nothing`, async (t) => {
+  test(`a rolling restart of the serving members (${store}) fails no write, and watches miss no change`, async (t) => {
     const { sim, storeOf } = await scene(t, { store })
     const client = await sim.client({ seeds: ['a', 'b'] })
     const watchers = [storeOf('d'), client.store].map((each) => watcher(each, 'n/'))
@@ -67,7 +67,7 @@ for (const store of [['a'], ['a', 'b']])
 
 for (const fault of ['crash', 'pause', 'cutStore'])
   for (const server of ['a', 'b'])
-    test(`reads and watches go on after the ${fault} of ${server}`, async (t) => {
+    test(`reads and watches continue after an injected ${fault} of the serving member "${server}"`, async (t) => {
       const { sim, storeOf } = await scene(t)
       const seen = watcher(storeOf('c'), '')
       await sim.run(300)
@@ -87,7 +87,7 @@ for (const fault of ['crash', 'pause', 'cutStore'])
       )
     })
 
-test('a write with an unknown outcome is not repeated, not even by update', async (t) => {
+test('a write with an unknown outcome is not retried, not even by update()', async (t) => {
   let writes = 0
   const commit = (engine) => async (transaction) => {
     const result = await engine.commit(transaction)
@@ -106,7 +106,7 @@ test('a write with an unknown outcome is not repeated, not even by update', asyn
   t.deepEqual([writes, (await sim.settle(storeOf('c').get('n'))).value], [3, 3])
 })
 
-test('the first state of a watch is that of one revision, although it is read in pages', async (t) => {
+test('the initial snapshot of a watch is consistent at one revision, although it is read in pages', async (t) => {
   const { sim, storeOf } = await scene(t)
   const store = storeOf('c')
   const chunk = (start) => Object.fromEntries(times(100, (index) => [`m${start * 100 + index}`, 0]))
@@ -128,7 +128,7 @@ test('the first state of a watch is that of one revision, although it is read in
   )
 })
 
-test('a watch that falls behind the history gets the state again', async (t) => {
+test('a watch that falls behind the kept history gets a new snapshot with reset: true', async (t) => {
   const { sim, storeOf } = await scene(t, { store: ['a'] })
   const watch = storeOf('c').watch('k')
   await sim.settle(storeOf('a').put('k-old', 1))
@@ -139,7 +139,7 @@ test('a watch that falls behind the history gets the state again', async (t) => 
   t.deepEqual([value.reset, value.changes.map(({ key }) => key)], [true, ['k']])
 })
 
-test('a watch ends with its signal, with return, and with its node', async (t) => {
+test('a watch ends when its signal aborts, on return(), and when its node closes', async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   const stop = new AbortController()
   const [one, other] = [{ signal: stop.signal }, {}].map((options) => storeOf('c').watch('', options))
@@ -157,7 +157,7 @@ test('a watch ends with its signal, with return, and with its node', async (t) =
   t.like(sim.remains.at(-1), { hasAlarm: false, sockets: 0 })
 })
 
-test('without a store, each operation says so by its deadline, and a late store is found', async (t) => {
+test('if no member serves a store, operations fail with NO_STORE by their deadline', async (t) => {
   const { sim, storeOf, failure } = await scene(t, { store: false })
   for (const store of [storeOf('c'), (await sim.client('c')).store]) {
     const error = await failure(store.put('k', 1, { deadline: 800 }))
@@ -175,7 +175,7 @@ test('without a store, each operation says so by its deadline, and a late store 
   t.deepEqual([...new Set(burst.map(({ reason }) => reason.code))], ['NO_STORE'])
 })
 
-test('a node that sees two stores uses neither and names both, until one has left', async (t) => {
+test('if a mesh has two stores, operations fail with STORE_CONFLICT and name both, until one leaves', async (t) => {
   const access = { after: (_ms, task) => queueMicrotask(task), turn: (task) => task(), isCutOff: () => false }
   const second = new MemoryStore().sourceFor(access)
   const { sim, storeOf, failure } = await scene(t, {
@@ -199,7 +199,7 @@ test('a node that sees two stores uses neither and names both, until one has lef
   await t.notThrowsAsync(sim.settle(storeOf('c').put('k', 1)))
 })
 
-test('an engine that hangs costs each operation its deadline, and calls go on', async (t) => {
+test('if the engine hangs, store operations fail with STORE_UNAVAILABLE by their deadline, and calls still work', async (t) => {
   let hangs = false
   const hanging = (call) => (request) => (hangs ? new Promise(() => {}) : call(request))
   const wrapStore = patched(({ read, commit }) => ({ read: hanging(read), commit: hanging(commit) }))
@@ -216,7 +216,7 @@ test('an engine that hangs costs each operation its deadline, and calls go on', 
   t.is(await sim.settle(sim.node('c').call('echo', 1), 100), 1)
 })
 
-test('a member that is cut off from the store reports it, and its return', async (t) => {
+test('a member emits store:problem when it loses its database, and store:available when it returns', async (t) => {
   const { sim, storeOf, failure } = await scene(t, { store: ['a'] })
   const events = []
   for (const kind of ['store:problem', 'store:available'])
@@ -235,7 +235,7 @@ test('a member that is cut off from the store reports it, and its return', async
   )
 })
 
-test('a store that is slow to open once is no problem for the log', async (t) => {
+test('a single timeout while opening the store is not logged', async (t) => {
   let tries = 0
   const late = new ZmqnetError({ code: 'STORE_UNAVAILABLE', message: 'it did not answer in time' })
   const wrapStore = patched(({ read }) => ({
@@ -249,7 +249,7 @@ test('a store that is slow to open once is no problem for the log', async (t) =>
   )
 })
 
-test('an update whose function hangs ends by its deadline or its signal, and frees its key', async (t) => {
+test('an update() whose function hangs fails at its deadline or signal, and does not block later updates', async (t) => {
   const { sim, storeOf, failure } = await scene(t)
   const hang = (options) => storeOf('c').update('k', () => new Promise(() => {}), options)
   t.like(await failure(hang({ deadline: 500 }), 500), { code: 'TIMEOUT', outcome: 'rejected' })
@@ -260,7 +260,7 @@ test('an update whose function hangs ends by its deadline or its signal, and fre
   t.is((await sim.settle(storeOf('c').update('k', async () => 1))).value, 1)
 })
 
-test('the last try before the deadline does not hide the cause', async (t) => {
+test('the error of a failed put() names the real cause, even if its last retry is cut short by the deadline', async (t) => {
   const { sim, storeOf, failure } = await scene(t, { store: ['a'], network: { delayMs: [10, 40] } })
   sim.cutStore('a')
   for (let deadline = 1000; deadline < 1300; deadline += 15)
