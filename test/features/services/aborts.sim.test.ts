@@ -31,7 +31,7 @@ async function start(t, durationOf) {
 
 const stuckAt = (usualMs) => (name, body) => (name === 'a' && body === 'real' ? 1_000_000 : usualMs)
 
-test('V7: a stuck worker is avoided after five overdue calls that a signal has aborted', async (t) => {
+test('V7: the circuit breaker opens for a stuck worker whose overdue calls are aborted by their signals', async (t) => {
   const { countAborts, avoided } = await start(t, stuckAt(1))
   t.true((await countAborts(150)) <= 7)
   t.deepEqual(avoided, ['a'])
@@ -39,15 +39,15 @@ test('V7: a stuck worker is avoided after five overdue calls that a signal has a
 
 for (const [when, usualMs, abortMs] of [
   ['within 100 ms', 1, 90],
-  ['within twice the median', 200, 350],
+  ['within twice the median latency', 200, 350],
 ])
-  test(`V7: calls that are aborted ${when} do not count against a worker`, async (t) => {
+  test(`V7: calls aborted ${when} do not open the circuit breaker of a worker`, async (t) => {
     const { countAborts, avoided } = await start(t, stuckAt(usualMs))
     t.true((await countAborts(abortMs)) > 7)
     t.deepEqual(avoided, [])
   })
 
-test('V7: overdue aborts do not count against a worker that has answered a later call', async (t) => {
+test('V7: aborted overdue calls do not open the circuit breaker if the worker answered a later call', async (t) => {
   const { sim, call, avoided } = await start(t, (_, body) => (body === 'long' ? 5000 : 1))
   const long = Promise.all(Array.from({ length: 20 }, () => call('long', 1000)))
   await sim.run(100)

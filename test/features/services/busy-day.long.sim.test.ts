@@ -5,7 +5,7 @@
 import test from 'ava'
 import { farm } from '../../support/farm.ts'
 
-test('V6: a job that ends its process costs retries + 1 workers, and the error names them', async (t) => {
+test('V6: an idempotent call that crashes each worker stops at its retry limit, and the error names the workers', async (t) => {
   for (const [retries, expected] of [
     [0, 2],
     [1, 2],
@@ -21,7 +21,7 @@ test('V6: a job that ends its process costs retries + 1 workers, and the error n
   }
 })
 
-test('V6: the same holds for one member that restarts again and again', async (t) => {
+test('V6: an idempotent call that keeps crashing one restarting worker fails with PEER_RESTARTED', async (t) => {
   const { sim, runs, call } = await farm(t, ['a'], (_, { name, work }) => {
     sim.after(5, () => sim.crash(name))
     sim.after(100, () => sim.launch(name))
@@ -31,7 +31,7 @@ test('V6: the same holds for one member that restarts again and again', async (t
   t.deepEqual([runs.length, error.code], [2, 'PEER_RESTARTED'])
 })
 
-test('V7: a broken worker is avoided and reported, but not when all fail', async (t) => {
+test('V7: the circuit breaker opens for a failing worker with provider:avoided, and closes if all workers fail', async (t) => {
   let broken = ['a']
   const { sim, web, calls } = await farm(
     t,
@@ -47,7 +47,7 @@ test('V7: a broken worker is avoided and reported, but not when all fail', async
   t.deepEqual(news.slice(0, 2), ['a true', 'a false'])
 })
 
-test('V7: a broken worker that is late with its failures still spoils little of a burst', async (t) => {
+test('V7: a worker that fails slowly gets at most 64 of a burst of 1,000 calls', async (t) => {
   const { sim, calls } = await farm(t, ['a', 'b'], async (_, { name, work }) => {
     await work(400)
     if (name === 'a') throw new Error('no')
@@ -55,7 +55,7 @@ test('V7: a broken worker that is late with its failures still spoils little of 
   t.true((await sim.settle(calls(1000))).filter(Boolean).length <= 64)
 })
 
-test('V7: the time that a caller needs for its burst does not end the trial of a worker', async (t) => {
+test('V7: a stall of the caller during a burst does not lift the call limit for an unproven, failing worker', async (t) => {
   const { sim, calls } = await farm(t, ['a', 'b'], async (_, { name, work }) => {
     await work(100)
     if (name === 'a') throw new Error('no')
@@ -66,7 +66,7 @@ test('V7: the time that a caller needs for its burst does not end the trial of a
   t.true(length <= 64 + 4, `${length} failed; the first four failures free their places`)
 })
 
-test('V8: one very slow call does not have the next burst refused', async (t) => {
+test('V8: one very slow call does not cause the next burst to be rejected as overload', async (t) => {
   const { sim, call, calls } = await farm(
     t,
     ['a'],
@@ -77,7 +77,7 @@ test('V8: one very slow call does not have the next burst refused', async (t) =>
   t.deepEqual((await sim.settle(calls(100))).filter(Boolean), [])
 })
 
-test('V9: a caller gets its turn between the own calls and sends of a worker', async (t) => {
+test('V9: a remote call is not starved by the calls and sends that a worker makes to itself', async (t) => {
   for (const method of ['call', 'send']) {
     const { sim, runs, call } = await farm(t, ['a'], (_, { work }) => work(50), { concurrency: 1 })
     for (let job = 0; job < 100; job += 1)
@@ -90,7 +90,7 @@ test('V9: a caller gets its turn between the own calls and sends of a worker', a
   }
 })
 
-test('V10: with a deadline and no timeout, one handler may take all the time', async (t) => {
+test('V10: with a deadline and no timeout, a single attempt may use the whole deadline', async (t) => {
   const { sim, runs, call } = await farm(t, ['a', 'b'], (_, { work }) => work(40_000))
   const options = { deadline: 45_000, idempotent: true }
   const client = await sim.client('web')
@@ -99,7 +99,7 @@ test('V10: with a deadline and no timeout, one handler may take all the time', a
   t.is(runs.length, 3)
 })
 
-test('V11: an idempotent call at a hung worker gets one copy, and the first answer cancels the other', async (t) => {
+test('V11: an idempotent call to a hung worker is hedged once, and the first reply cancels the other attempt', async (t) => {
   for (const [options, stallMs, expected] of [
     [{ idempotent: true }, 50_000, { winner: 1, runs: 2 }],
     [{ idempotent: true }, 12_000, { winner: 0, runs: 2, aborted: [1] }],
@@ -120,7 +120,7 @@ test('V11: an idempotent call at a hung worker gets one copy, and the first answ
   }
 })
 
-test('V11: a task leaves a node that hangs, keeps failing or closes, and stays away', async (t) => {
+test('V11: a task moves away from a node that hangs, keeps failing or closes, and does not move back', async (t) => {
   for (const [fault, ms] of [
     ['hangs', 11_000],
     ['fails', 4500],
@@ -144,7 +144,7 @@ test('V11: a task leaves a node that hangs, keeps failing or closes, and stays a
   }
 })
 
-test('V12: the signal of a call aborts when its caller has ended, but not when it is silent', async (t) => {
+test("V12: a handler's signal aborts when the caller crashes, but not during a partition", async (t) => {
   const events = []
   const { sim, web, call } = await farm(t, ['a'], (_, { context, work }) => {
     context.signal.onabort = () => events.push(context.kind)
@@ -164,7 +164,7 @@ test('V12: the signal of a call aborts when its caller has ended, but not when i
   t.deepEqual(events, ['call', 'handler:overdue'])
 })
 
-test('V13: a key stays with its worker, waits for it, and moves only when that one goes', async (t) => {
+test('V13: calls with the same key go to the same worker, even a busy one, until that worker leaves', async (t) => {
   const { sim, calls } = await farm(t, ['a', 'b', 'c'], (_, { name, work }) => work(10).then(() => name), {
     concurrency: 1,
   })
@@ -182,7 +182,7 @@ test('V13: a key stays with its worker, waits for it, and moves only when that o
   )
 })
 
-test('V13: labels choose the workers, and their calls hold up no others', async (t) => {
+test('V13: the option where selects workers by label, and its waiting calls do not block others', async (t) => {
   const { sim, call, calls } = await farm(t, ['a', 'b'], (_, { name, work }) => work(500).then(() => name), {
     concurrency: 1,
   })
@@ -197,7 +197,7 @@ test('V13: labels choose the workers, and their calls hold up no others', async 
     t.is((await call(1, wrong)).code, 'INVALID_ARGUMENT')
 })
 
-test('V15: a call that waits has its body as it was when the call was made', async (t) => {
+test('V15: a queued call sends its body as it was at call time, despite later mutation', async (t) => {
   const { sim, call } = await farm(t, ['a'], ({ page }) => page, { concurrency: 1 })
   const body = {}
   t.deepEqual(
@@ -206,7 +206,7 @@ test('V15: a call that waits has its body as it was when the call was made', asy
   )
 })
 
-test('V3: a call of a node that has just started waits until the node has met its mesh', async (t) => {
+test('V3: a call on a node that has just started waits until the node has joined the mesh', async (t) => {
   const { sim } = await farm(t, ['a'], () => 'done')
   await sim.stop('web')
   sim.stall('a', 3000)
@@ -214,7 +214,7 @@ test('V3: a call of a node that has just started waits until the node has met it
   t.is(await sim.settle(sim.node('web').call('job')), 'done')
 })
 
-test('V13: keys leave a hung worker, also for a caller that has calls there', async (t) => {
+test('V13: keyed calls move away from a hung worker, even if the caller has calls pending there', async (t) => {
   const { sim, calls } = await farm(t, ['a', 'b'], (_, { name }) => name, { concurrency: 1 })
   sim.stall('a', 40_000)
   void calls(2, () => ({ deadline: 30_000 }))
@@ -222,7 +222,7 @@ test('V13: keys leave a hung worker, also for a caller that has calls there', as
   t.deepEqual(await sim.settle(calls(20, (key) => ({ key }))), Array(20).fill('b'))
 })
 
-test('V8: a caller that was blocked does not take its own delay for the time of the jobs', async (t) => {
+test('V8: a caller does not mistake its own event loop stall for slow workers, and rejects no call', async (t) => {
   const { sim, calls } = await farm(t, ['a', 'b'], (_, { work }) => work(20), { concurrency: 4 })
   const all = calls(100)
   await sim.run(5)

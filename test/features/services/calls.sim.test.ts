@@ -21,7 +21,7 @@ async function fateOf(promise: Promise<unknown>): Promise<string> {
   )
 }
 
-test('V2: any member that handles the verb does the work, also the node itself', async (t) => {
+test('V2: calls without "to" are spread over all members that handle the verb, including the caller', async (t) => {
   const setup = (node: Node): void => node.handle('who', () => node.name)
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1, setup })
   await sim.run(1000)
@@ -30,7 +30,7 @@ test('V2: any member that handles the verb does the work, also the node itself',
   t.is(await sim.settle(sim.node('alpha').call('who', undefined, { to: 'alpha' })), 'alpha')
 })
 
-test('V2: four fast members and a slow one reach 90% of the ideal rate', async (t) => {
+test('V2: load balancing over four fast workers and a slow one reaches 90% of the ideal throughput', async (t) => {
   const workMs: Record<string, number> = { fast1: 20, fast2: 20, fast3: 20, fast4: 20, slow: 300 }
   for (const concurrency of [4, undefined]) {
     const setup = (node: Node, name: string): void => {
@@ -57,7 +57,7 @@ test('V2: four fast members and a slow one reach 90% of the ideal rate', async (
   }
 })
 
-test('V2: calls beyond the concurrency of all members wait in their order', async (t) => {
+test('V2: calls beyond the total concurrency of the workers are queued and start in order', async (t) => {
   const started: number[] = []
   let running = 0
   let most = 0
@@ -84,7 +84,7 @@ test('V2: calls beyond the concurrency of all members wait in their order', asyn
   await sim.close()
 })
 
-test('V2: a caller that has no call in progress gets its share from members that another one keeps full', async (t) => {
+test('V2: an occasional caller is served promptly while another caller saturates the worker', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'worker') node.handle('work', () => sim.sleep(SHORT_WORK_MS, name), { concurrency: 1 })
   }
@@ -106,7 +106,7 @@ test('V2: a caller that has no call in progress gets its share from members that
   await sim.close()
 })
 
-test('V2: a call with "to" is refused when the member is full, and nothing runs', async (t) => {
+test('V2: a call with "to" fails with OVERLOADED at the worker\'s concurrency limit, but a send is queued', async (t) => {
   let runs = 0
   const setup = (node: Node, name: string): void => {
     if (name !== 'bravo') return
@@ -132,7 +132,7 @@ test('V2: a call with "to" is refused when the member is full, and nothing runs'
   await sim.close()
 })
 
-test('V3: without a member for the verb, a call fails after "wait" and says why', async (t) => {
+test('V3: if no member handles the verb, a call fails after "wait" with NO_PROVIDER and the reason', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'bravo') node.handle('work', () => 'done')
   }
@@ -155,7 +155,7 @@ test('V3: without a member for the verb, a call fails after "wait" and says why'
   t.is(await sim.settle(late), 'done')
 })
 
-test('V3: OVERLOADED names a member that does not answer, and does not advise to start more', async (t) => {
+test('V3: OVERLOADED names an unresponsive worker, and does not advise starting more workers', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'bravo') node.handle('work', () => 'done', { concurrency: 1 })
   }
@@ -170,7 +170,7 @@ test('V3: OVERLOADED names a member that does not answer, and does not advise to
     )
 })
 
-test('V3: a call that waits ends at its deadline, with its signal, and with its node', async (t) => {
+test('V3: a queued call fails with OVERLOADED at its deadline, ABORTED on its signal, and CLOSED on close()', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'bravo') node.handle('work', () => new Promise(() => {}), { concurrency: 1 })
   }
@@ -197,7 +197,7 @@ test('V3: a call that waits ends at its deadline, with its signal, and with its 
   t.regex(await sim.settle(endless), /^CLOSED unknown/)
 })
 
-test('V3: an idempotent call ends when its member dies while its node closes', async (t) => {
+test('V3: an idempotent call fails with CLOSED if its worker dies while the caller is closing', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'bravo') node.handle('work', () => new Promise(() => {}))
   }
@@ -210,7 +210,7 @@ test('V3: an idempotent call ends when its member dies while its node closes', a
   t.regex(await sim.settle(fate, 10_000), /^CLOSED unknown/)
 })
 
-test('V2: a member that was away gets calls again at once', async (t) => {
+test('V2: a restarted worker gets the queued calls as soon as its link reopens', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'bravo') node.handle('work', () => sim.sleep(WORK_MS, name), { concurrency: 2 })
   }
@@ -229,7 +229,7 @@ test('V2: a member that was away gets calls again at once', async (t) => {
   await sim.close()
 })
 
-test('V2: a member that stands still, is cut off or closes gets no new work', async (t) => {
+test('V2: a worker that is stalled, partitioned or closing gets no new calls', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'alpha') return
     node.handle('who', () => name)

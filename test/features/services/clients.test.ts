@@ -14,7 +14,7 @@ const setup = (node: Node, name: string): void => {
   })
 }
 
-test('V2: a client reaches any member through its node', async (t) => {
+test('V2: a client can call any member through its node, and gets the usual error codes', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo', 'charlie'], seed: 1, setup })
   await sim.run(1000)
   const client = await sim.client('alpha')
@@ -36,7 +36,7 @@ test('V2: a client reaches any member through its node', async (t) => {
   t.regex(String(await fateOf(client.call('who', [new Map()]))), / at \[0\]$/)
 })
 
-test('a client cannot choose context.client through a handler that passes its headers on', async (t) => {
+test('a client cannot spoof context.client through a handler that forwards its headers', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['hub'] })
   const seen = []
   sim.node('hub').handle('inner', (_, { client, headers }) => void seen.push([client, headers]))
@@ -55,7 +55,7 @@ test('a client cannot choose context.client through a handler that passes its he
   t.deepEqual(seen, Array(3).fill([undefined, { 'zmqnet.other': 'a', tenant: '7' }]))
 })
 
-test('V2: a client calls only verbs that its node allows', async (t) => {
+test('V2: a client gets NOT_ALLOWED for a verb that its invitation does not allow', async (t) => {
   const { authority, peers, invite } = await secureFiles(t, ['alpha', 'bravo'])
   const start = (name: string): Promise<Node> => startNode(t, { name, peers, invite: invite(name) })
   const [alpha, bravo] = [await start('alpha'), await start('bravo')]
@@ -70,7 +70,7 @@ test('V2: a client calls only verbs that its node allows', async (t) => {
   t.like(await errorOf(t, client.stream('fail').next()), { code: 'NOT_ALLOWED' })
 })
 
-test('R4: a call that a node makes for a client runs once, also in one frame with a direct call', async (t) => {
+test('R4: a call relayed for a client runs once, even if it shares a frame with a direct call', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const runs: string[] = []
   sim.node('alpha').handle('look', () => runs.push('look'))
@@ -82,7 +82,7 @@ test('R4: a call that a node makes for a client runs once, also in one frame wit
   t.deepEqual(runs, ['look', 'pay'])
 })
 
-test('a client cannot send a message to all members in the name of another client', async (t) => {
+test('a client cannot impersonate another client through the headers of client.message()', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   sim.node('bravo').handle('message', (_body, context) => context.client ?? 'nobody')
   const client = await sim.client('alpha')
@@ -91,7 +91,7 @@ test('a client cannot send a message to all members in the name of another clien
   t.like(acked, [{ peer: 'bravo', reply: client.name }])
 })
 
-test('the calls of a client outlast a planned restart of its node', async (t) => {
+test('the calls of a client survive a graceful restart of its node', async (t) => {
   const runs: number[] = []
   const workMs = 300
   const work = (node: Node, name: string): void => {

@@ -74,6 +74,6 @@ function withContract(node: Node, client: Client): [Node<Contract>, Client<Contr
   return [node, client]
 }
 
-test('a contract gives the types of verbs', (t) => {
+test('a contract type makes the compiler check the verbs, bodies and replies of handlers and calls', (t) => {
   for (const each of [typed, inHandlers, withoutContract, withContract]) t.is(typeof each, 'function')
 })

@@ -4,7 +4,7 @@ import test from 'ava'
 import type { Node } from '../../../src/index.ts'
 import { simulate } from '../../../src/sim/index.ts'
 
-test('V1, V4: the directory follows the members, and says what is missing and why', async (t) => {
+test('V1, V4: services() lists the current providers of each verb, or the reason why it has none', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name !== 'alpha') node.handle('resize', () => name)
   }
@@ -38,7 +38,7 @@ test('V1, V4: the directory follows the members, and says what is missing and wh
   })
 })
 
-test('V4: a node is ready when its needs are met, and events say what is missing', async (t) => {
+test('V4: ready() waits for the verbs in needs, and service:missing and service:available report changes', async (t) => {
   const events: string[] = []
   const setup = (node: Node, name: string): void => {
     // Two nodes that need each other both start.

@@ -7,7 +7,7 @@ import { simulate } from '../../../src/sim/index.ts'
 
 const VERBS = ['crop', 'print', 'resize']
 
-test('a change of members costs an idle caller no look at all of them, and its next call knows it', async (t) => {
+test('an idle caller does not rescan the members when handlers change, but its next call is routed correctly', async (t) => {
   const setup = (node: Node, name: string): void => {
     if (name === 'bravo') for (const verb of VERBS) node.handle(verb, () => name)
   }

@@ -33,7 +33,7 @@ async function pair(setup: (bravo: Node) => void) {
   return { sim, alpha: sim.node('alpha'), fate }
 }
 
-test('a body that does not match the schema is refused before anything runs, and the error names the field', async (t) => {
+test('a body that fails the schema is rejected with INVALID_BODY and the field name, before the handler runs', async (t) => {
   let runs = 0
   const { sim, fate } = await pair((bravo) => {
     const greet = ({ name }: { name: string }): string => {
@@ -51,7 +51,7 @@ test('a body that does not match the schema is refused before anything runs, and
   await sim.close()
 })
 
-test('a handler with wrong options is refused', async (t) => {
+test('handle() throws if its options are null, or if the option body is not a schema', async (t) => {
   const { sim, alpha } = await pair(() => {})
   const handle = (options: unknown) => () => alpha.handle('greet', () => {}, options as never)
   t.throws(handle(null), { message: 'Cannot handle "greet": the options must be an object; found null' })
@@ -59,7 +59,7 @@ test('a handler with wrong options is refused', async (t) => {
   await sim.close()
 })
 
-test('middleware runs around all handlers, the first one outside', async (t) => {
+test('middleware wraps the handler, with the first registered one outermost', async (t) => {
   const seen: string[] = []
   const { sim, fate } = await pair((bravo) => {
     bravo.handle('greet', (name) => `hello ${name}`)
@@ -80,7 +80,7 @@ test('middleware runs around all handlers, the first one outside', async (t) => 
   await sim.close()
 })
 
-test('a handler sees the id of a call that may run twice', async (t) => {
+test('context.id is the id that the caller gave, or a generated one for an idempotent call', async (t) => {
   const { sim, alpha } = await pair((bravo) => bravo.handle('greet', (_, { id }) => id))
   const ids = await sim.settle(
     Promise.all([
@@ -96,7 +96,7 @@ test('a handler sees the id of a call that may run twice', async (t) => {
   await sim.close()
 })
 
-test('the options of a handler are checked', async (t) => {
+test('handle() throws for an invalid concurrency, and use() for a middleware that is not a function', async (t) => {
   const { sim, alpha } = await pair(() => {})
   t.throws(() => alpha.handle('x', () => {}, { concurrency: 0 }), { message: /from 1 to 1000; found 0/ })
   t.throws(() => alpha.handle('x', () => {}, { concurrency: '4' }), { message: /found the string "4"/ })
@@ -104,7 +104,7 @@ test('the options of a handler are checked', async (t) => {
   await sim.close()
 })
 
-test('an asynchronous schema that fails does not end the process', async (t) => {
+test('an asynchronous schema that rejects fails the call, without crashing the process', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const body = { '~standard': { validate: () => Promise.reject(new Error('no database')) } }
   sim.node('alpha').handle('add', () => 1, { body })

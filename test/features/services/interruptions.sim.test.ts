@@ -27,7 +27,7 @@ async function scene(t, party, workers) {
 const FAILED = { code: 'HANDLER_FAILED', outcome: 'handled', remote: { message: 'loading', status: 503 } }
 
 for (const party of ['member', 'client']) {
-  test(`V16: idempotent calls move on from an interrupted member, also with key (${party})`, async (t) => {
+  test(`V16: idempotent calls, also with a key, fail over from a worker whose backend is not ready (${party})`, async (t) => {
     for (const hasKey of [false, true]) {
       const { runs, burst } = await scene(t, party, ['a', 'b'])
       const replies = await burst((key) => ({ idempotent: true, ...(hasKey && { key }) }))
@@ -36,7 +36,7 @@ for (const party of ['member', 'client']) {
     }
   })
 
-  test(`V16: a member that stays interrupted is tried seldom, and gets its keys back (${party})`, async (t) => {
+  test(`V16: a worker whose backend is not ready is rarely retried, and regains its keys on recovery (${party})`, async (t) => {
     const { sim, loading, runs, call, burst } = await scene(t, party, ['a', 'b'])
     const first = await burst((key) => ({ key }))
     const key = first.findIndex((reply) => reply !== 'b')
@@ -52,7 +52,7 @@ for (const party of ['member', 'client']) {
     t.is(await sim.settle(call({ key })), 'a')
   })
 
-  test(`V16: the only member gets new calls at once, and a repeat after a second (${party})`, async (t) => {
+  test(`V16: if the only worker's backend is not ready, it gets new calls at once, and retries after 1 s (${party})`, async (t) => {
     const { sim, loading, runs, call } = await scene(t, party, ['a'])
     for (const options of [{}, { to: 'a' }, { input: [1] }, { deadline: 500 }]) {
       const idempotent = Object.keys(options).length > 0

@@ -10,7 +10,7 @@ async function collect(results, into = []) {
   return into
 }
 
-test('V14: inputs are taken as places become free, and a failed job does not end the loop', async (t) => {
+test('V14: map() pulls inputs only as worker slots become free, and continues after a failed call', async (t) => {
   for (const isClient of [false, true]) {
     let ended = 0
     const handler = async (input, { work }) => {
@@ -37,7 +37,7 @@ test('V14: inputs are taken as places become free, and a failed job does not end
   }
 })
 
-test('V14: results come while the inputs pause, and an error of the inputs comes after them', async (t) => {
+test('V14: map() yields results while the input iterator pauses, and throws its error after the last result', async (t) => {
   const { sim, web } = await farm(t, ['a'], (ms, { work }) => work(ms))
   const pause = (ms) => sim.sleep(ms)
   async function* inputs() {
@@ -56,7 +56,7 @@ test('V14: results come while the inputs pause, and an error of the inputs comes
   )
 })
 
-test('V14: leaving the loop, or the signal, cancels the jobs and closes the inputs', async (t) => {
+test('V14: breaking out of map(), or aborting its signal, cancels the calls and closes the input iterator', async (t) => {
   for (const how of ['break', 'signal']) {
     const seen = new Set()
     const { sim, web } = await farm(t, ['a'], (ms, { work, context }) => {
@@ -83,7 +83,7 @@ test('V14: leaving the loop, or the signal, cancels the jobs and closes the inpu
   }
 })
 
-test('V14: a reader that pauses stops the jobs, and wrong arguments start none', async (t) => {
+test('V14: map() starts no more calls while its consumer pauses, and none with invalid arguments', async (t) => {
   const { sim, web, runs } = await farm(t, ['a'], () => {})
   for (const [inputs, options] of [
     ['text'],
@@ -98,7 +98,7 @@ test('V14: a reader that pauses stops the jobs, and wrong arguments start none',
   t.true(runs.length <= 10)
 })
 
-test('V14: jobs with keys neither wait away their deadline, nor leave workers idle', async (t) => {
+test('V14: map() with keys neither lets queued calls time out nor leaves workers idle', async (t) => {
   const { sim, web } = await farm(t, ['a', 'b', 'c', 'd'], (_, { work }) => work(3000), { concurrency: 1 })
   for (const [length, key, ms] of [
     [12, () => 'k', 37_000],

@@ -40,25 +40,25 @@ async function farm({ workMs = 1, open = OPEN, handler = {}, optionsOf = (_) => 
   return { workers: workers.slice(1000), most }
 }
 
-test('V2: quick calls go in runs, and no member gets much more than its share', async (t) => {
+test('V2: consecutive fast calls are batched to the same worker, and the load stays balanced', async (t) => {
   const { workers, most } = await farm({})
   t.true(meanRun(workers) >= 8, `${meanRun(workers)} calls in a run`)
   t.true(most <= (1.25 * OPEN) / WORKERS.length + 1, `${most} calls at one member`)
 })
 
-test('V2: slow jobs, few calls, large bodies and members with slots have no runs', async (t) => {
+test('V2: calls are not batched per worker with slow handlers, low load, large bodies or a concurrency limit', async (t) => {
   for (const given of [{ workMs: 30 }, { open: 20 }, { bytes: 4096 }, { handler: { concurrency: 50 } }]) {
     const { workers } = await farm(given)
     t.true(meanRun(workers) < 3, `${JSON.stringify(given)}: ${meanRun(workers)} calls in a run`)
   }
 })
 
-test('V13: a call with a key goes to its member, also in the middle of a run', async (t) => {
+test("V13: a call with a key goes to that key's worker, even amid a batch for another worker", async (t) => {
   const { workers } = await farm({ optionsOf: (number) => (number % 10 === 0 ? { key: 'one' } : undefined) })
   t.is(new Set(workers.filter((_, number) => number % 10 === 0)).size, 1)
 })
 
-test('V7: a member that begins to fail in a run gets no further runs', async (t) => {
+test('V7: a worker that starts failing during a batch of calls gets no further batches', async (t) => {
   let failed = 0
   let count = 0
   const setup = (node, name): void => {

@@ -137,7 +137,7 @@ function keepConstraint<T extends { id: string }>(to: Node<{ put(body: T): numbe
 
 void [keepConstraint, handleOutputs, simulateContract, keepContract, register]
 
-test('a handler gets the defaults that its type promises', async (t) => {
+test('a handler receives the default values of its body schema, as its type promises', async (t) => {
   const node = await createNode<Shop>({ bind: '127.0.0.1:0' })
   t.teardown(() => node.close())
   node.handle('order', ({ quantity }) => quantity * 3, { body: order })

@@ -25,7 +25,7 @@ function many(length, make) {
 for (const party of ['member', 'client']) {
   const callerOf = ({ sim, web }) => (party === 'member' ? web : sim.client('web'))
 
-  test(`V18, H6: streams with more bodies than may wait for a peer all run at once (${party})`, async (t) => {
+  test(`V18, H6: streams all run concurrently, although their bodies exceed the per-peer queue limit (${party})`, async (t) => {
     const count = 200
     const all = signal()
     const scene = await farm(t, ['a'], async function* (body) {
@@ -38,7 +38,7 @@ for (const party of ['member', 'client']) {
     t.deepEqual(await scene.sim.settle(read), Array(count).fill([100_000]))
   })
 
-  test(`R7: an upload moves while other bodies fill the link (${party})`, async (t) => {
+  test(`R7: an upload completes while the large bodies of other calls saturate the link (${party})`, async (t) => {
     const scene = await farm(t, ['a'], async (body, { context, work }) => {
       if (body !== 'upload') return await work(60_000)
       let bytes = 0
@@ -53,7 +53,7 @@ for (const party of ['member', 'client']) {
     t.is(await scene.sim.settle(upload, 20_000), 1_500_000)
   })
 
-  test(`V17: streams with "to" wait for their places (${party})`, async (t) => {
+  test(`V17: streams with "to" wait for a free slot on that worker (${party})`, async (t) => {
     const scene = await farm(
       t,
       ['a', 'b'],
@@ -74,7 +74,7 @@ for (const party of ['member', 'client']) {
     )
   })
 
-  test(`V17: they also wait for their places after a restart of the worker (${party})`, async (t) => {
+  test(`V17: streams with "to" also wait for a free slot after the worker restarts (${party})`, async (t) => {
     const scene = await farm(t, ['a'], (body, { work }) => work(STEP_MS).then(() => body), { concurrency: 2 })
     const { sim } = scene
     const caller = await callerOf(scene)
@@ -85,7 +85,7 @@ for (const party of ['member', 'client']) {
     t.deepEqual(await sim.settle(read), await many(8, (index) => [index]))
   })
 
-  test(`V18: a stream does not wait for room that calls with "to" hold (${party})`, async (t) => {
+  test(`V18: a stream is not blocked by large pending calls with "to" on the same worker (${party})`, async (t) => {
     const scene = await farm(t, ['a'], (body, { work }) => work(body.length > 300_000 ? 60_000 : 1))
     const caller = await callerOf(scene)
     for (let job = 0; job < 60; job += 1)
@@ -94,7 +94,7 @@ for (const party of ['member', 'client']) {
     t.deepEqual(await scene.sim.settle(itemsOf(caller.stream('job', Buffer.alloc(300_000)))), [undefined])
   })
 
-  test(`V7: a broken upload is not the fault of the worker (${party})`, async (t) => {
+  test(`V7: uploads whose input throws do not open the circuit breaker of the worker (${party})`, async (t) => {
     const scene = await farm(t, ['a', 'b'], async (_, { context }) => {
       for await (const _chunk of context.input);
     })
@@ -115,7 +115,7 @@ for (const party of ['member', 'client']) {
   })
 }
 
-test('V7: items count as success, so a worker with a long answer gets more work', async (t) => {
+test('V7: stream items count as successes in the circuit breaker, so a worker with a long stream gets more work', async (t) => {
   async function* chat(words, { work }) {
     if (words === 0) throw new Error('The prompt is too long')
     for (let count = 0; count < words; count += 1) yield await work(STEP_MS)
@@ -131,7 +131,7 @@ test('V7: items count as success, so a worker with a long answer gets more work'
   )
 })
 
-test('V7: an avoided worker gets its trial while it has a long job', async (t) => {
+test('V7: an open circuit breaker makes its trial call and closes, although the worker still runs a long call', async (t) => {
   const { sim, web, call } = await farm(t, ['a', 'b'], (ms, { work }) =>
     ms === 0 ? Promise.reject(new Error('no')) : work(ms),
   )
@@ -144,7 +144,7 @@ test('V7: an avoided worker gets its trial while it has a long job', async (t) =
   t.deepEqual(news, [true, false])
 })
 
-test('V8: a long call does not have short streams refused', async (t) => {
+test('V8: one long call does not cause later short streams to be rejected as overload', async (t) => {
   const { sim, web, call } = await farm(t, ['a'], (ms, { work }) => work(ms).then(() => ms), {
     concurrency: 2,
   })
@@ -152,7 +152,7 @@ test('V8: a long call does not have short streams refused', async (t) => {
   t.deepEqual(await sim.settle(many(10, () => itemsOf(web.stream('job', 50)))), Array(10).fill([50]))
 })
 
-test('V11: with the default deadline, a call at a blocked worker gets its copy in time', async (t) => {
+test('V11: an idempotent call to a blocked worker is hedged in time to meet the default deadline', async (t) => {
   const { sim, calls } = await farm(t, ['a', 'b'], (_, { work }) => work(2000), { concurrency: 1 })
   const both = calls(2, () => ({ idempotent: true }))
   await sim.run(100)
@@ -160,7 +160,7 @@ test('V11: with the default deadline, a call at a blocked worker gets its copy i
   t.deepEqual(await sim.settle(both), [undefined, undefined])
 })
 
-test('V17: a call gets its turn beside a long map, also with "key" or "to"', async (t) => {
+test('V17: a stream is not starved by a long map() of the same verb, also with "key" or "to"', async (t) => {
   for (const route of [{}, { key: 1 }, { to: 'a' }]) {
     const { sim, web, runs } = await farm(t, ['a'], (_, { work }) => work(100), { concurrency: 2 })
     const mapped = itemsOf(web.map('job', Array(200).keys(), route))

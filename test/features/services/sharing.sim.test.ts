@@ -64,7 +64,7 @@ const EQUAL: Record<string, Scene> = {
   'two, of which one is the caller': { workers: 2, workMs: coldStart([50], 0.2), caller: 'worker' },
   'two, of which one pauses once': { workers: 2, workMs: (at, call) => (at === 0 && call === 5 ? 40 : 2) },
   'two, of which one is a little farther away': { workers: 2, workMs: (worker) => 3 + 2 * worker },
-  'a late one beside a warm one': {
+  'two, of which one joins late with a cold start': {
     workers: 2,
     workMs: (worker, call) => (worker === 1 && call === 0 ? 50 : 5),
     joinsAfter: 200,
@@ -72,7 +72,7 @@ const EQUAL: Record<string, Scene> = {
 }
 
 for (const [title, scene] of Object.entries(EQUAL))
-  test(`V2: equal workers each get 30% of an equal share: ${title}`, async (t) => {
+  test(`V2: equally fast workers each get at least 30% of their fair share of calls: ${title}`, async (t) => {
     const { counts } = await callInRow(scene)
     t.true(Math.min(...counts) >= (0.3 * (scene.calls ?? 200)) / scene.workers, `${counts}`)
   })
@@ -85,7 +85,7 @@ for (const [workers, quickMs, factor, calls] of [
   [3, 2, 25, 600],
   [7, 1, 25, 600],
 ])
-  test(`V2: one of ${workers} that takes ${factor} times ${quickMs} ms costs at most 10%`, async (t) => {
+  test(`V2: if one of ${workers} workers takes ${factor} times ${quickMs} ms, sequential calls slow by at most 10%`, async (t) => {
     const workMs = (worker: number): number => (worker === 0 ? factor * quickMs : quickMs)
     const { tookMs } = await callInRow({ workers, workMs, calls })
     // Release 0.10 gave the slow worker a single call.
@@ -93,7 +93,7 @@ for (const [workers, quickMs, factor, calls] of [
     t.true(tookMs <= 1.1 * releaseMs, `${tookMs} ms instead of ${releaseMs}`)
   })
 
-test('a call does not try a distant worker that is too slow for its deadline', async (t) => {
+test('a call is not routed to a high-latency worker that cannot meet its deadline', async (t) => {
   const setup = (node, name) => name !== 'caller' && node.handle('work', () => name)
   const nodes = ['caller', 'near', 'far']
   await using sim = await simulate({ nodes, seed: 1, network: { delayMs: [1, 1] }, setup })

@@ -37,7 +37,7 @@ async function meshWith(options: RunOptions, seed = 1) {
   return { sim, running, left, crash }
 }
 
-test('V5: a task runs on as many nodes as wanted, and moves when one dies or leaves', async (t) => {
+test('V5: a task runs on "copies" nodes, and moves to another when one crashes or leaves', async (t) => {
   for (const [copies, seed] of [
     [1, 1],
     [1, 2],
@@ -88,7 +88,7 @@ test('V5: a task runs only on nodes with the labels in "where"', async (t) => {
   await sim.close()
 })
 
-test('a node says when the labels of its task match nobody', async (t) => {
+test('a node emits service:missing if no member has the labels that its task requires', async (t) => {
   const events: string[] = []
   const setup = (node: Node): void => {
     node.on('service:missing', ({ verb }) => events.push(verb))
@@ -100,7 +100,7 @@ test('a node says when the labels of its task match nobody', async (t) => {
   await sim.close()
 })
 
-test('V5: each side of a partition runs its own, and one remains afterwards', async (t) => {
+test('V5: each side of a partition runs its own copy of a task, and one copy remains after healing', async (t) => {
   const { sim, running } = await meshWith({})
   await sim.run(5000)
   sim.partition(['alpha', 'bravo'], ['charlie', 'delta'])
@@ -113,7 +113,7 @@ test('V5: each side of a partition runs its own, and one remains afterwards', as
   await sim.close()
 })
 
-test('V5: a task that throws starts again after 1 s, and then later each time', async (t) => {
+test('V5: a task that throws restarts with exponential backoff, starting at 1 s', async (t) => {
   const starts: number[] = []
   const failures: string[] = []
   const setup = (node: Node): void => {
@@ -138,7 +138,7 @@ test('V5: a task that throws starts again after 1 s, and then later each time', 
   await sim.close()
 })
 
-test('a task with wrong options is refused, and does not keep others from running', async (t) => {
+test('run() throws for invalid options, and other tasks still run', async (t) => {
   const sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const node = sim.node('alpha')
   for (const where of [null, 'a', ['a', 5], { zone: 5 }])

@@ -47,7 +47,7 @@ function everyKind(caller: Client): Promise<string>[] {
 
 for (const kind of ['member', 'client']) {
   for (const discovery of [{}, { seeds: ['web'] }]) {
-    test(`E5: a ${kind} waits for a slow restart with "wait", ${'seeds' in discovery ? 'with seeds' : 'with a list'}`, async (t) => {
+    test(`E5: with "wait", a ${kind} rides out a slow worker restart (${'seeds' in discovery ? 'with seeds' : 'with a list'})`, async (t) => {
       await using mesh = await withoutWorker(kind, discovery)
       const { sim, caller } = mesh
       const early = everyKind(caller)
@@ -59,7 +59,7 @@ for (const kind of ['member', 'client']) {
     })
   }
 
-  test(`V3: only the time that a ${kind} has waited comes on top of the deadline`, async (t) => {
+  test(`V3: the deadline of a ${kind}'s call is extended only by the time actually spent waiting for a worker`, async (t) => {
     await using mesh = await withoutWorker(kind)
     const { sim, caller } = mesh
     const startedAt = sim.now
@@ -69,7 +69,7 @@ for (const kind of ['member', 'client']) {
     for (const at of await sim.settle(Promise.all(ends))) t.is(Math.floor((at - startedAt) / 3000), 7)
   })
 
-  test(`V3: the wait of a ${kind} ends with "wait" or with its own limit, and says which`, async (t) => {
+  test(`V3: a ${kind} stops waiting for a worker at "wait", "deadline" or "timeout", and the error says why`, async (t) => {
     await using mesh = await withoutWorker(kind)
     const { sim, caller } = mesh
     const startedAt = sim.now
@@ -90,7 +90,7 @@ for (const kind of ['member', 'client']) {
   })
 }
 
-test('E5: messages that wait for a forgotten member keep their order, and end with their node', async (t) => {
+test('E5: sends that wait for a departed member keep their order, and fail with CLOSED on close()', async (t) => {
   await using mesh = await withoutWorker('member', { seeds: ['web'] })
   const { sim, caller } = mesh
   const sent = [caller.send('note', 1, TO)]
@@ -106,7 +106,7 @@ test('E5: messages that wait for a forgotten member keep their order, and end wi
   t.regex(await never, /^CLOSED/)
 })
 
-test('E5: a client of the restarting node, and the context of a handler, wait too', async (t) => {
+test('E5: "wait" also works for a client of the restarting node, and for calls from a handler\'s context', async (t) => {
   await using sim = await simulate({ nodes: ['web', 'worker'], seed: 1, setup })
   sim.node('web').handle('pass', async (_, context) => {
     await Promise.all([
@@ -126,7 +126,7 @@ test('E5: a client of the restarting node, and the context of a handler, wait to
   t.deepEqual(await sim.settle(Promise.all(fates)), Array(8).fill('ok'))
 })
 
-test('without wait, a call of a new node waits for the slow link to a worker that has greeted it', async (t) => {
+test('without "wait", a call waits beyond the default for a slow link to a newly discovered worker', async (t) => {
   await using sim = await simulate({ nodes: ['web'], seeds: ['web'], seed: 1, setup })
   sim.setFaults({ delayMs: [400, 400] })
   await sim.add('worker')
