@@ -69,15 +69,18 @@ for (const [name, shape] of [
   // Three windows widen one after the other here, for which the reference gives 20 turns.
   ['stream', { bytes: MIB, perTurn: 5, concurrency: 2, turns: 21 }],
 ])
-  test.serial(`K23, K24, V20: a busy caller keeps up with ${name} ${JSON.stringify(shape)}`, async (t) => {
-    const { ran, errors, turnsBehind } = await play(name, shape)
-    t.deepEqual(errors, [])
-    t.true(turnsBehind <= PROMPT_TURNS, `${turnsBehind} turns behind`)
-    t.true(ran.length >= ((shape.turns ?? TURNS) - 3) * shape.perTurn, `${ran.length} ran`)
-    if (name === 'one-way' || name === 'publish') t.deepEqual(ran, [...ran.keys()])
-  })
+  test.serial(
+    `K23, K24, V20: a caller with a busy event loop builds no backlog: ${name} ${JSON.stringify(shape)}`,
+    async (t) => {
+      const { ran, errors, turnsBehind } = await play(name, shape)
+      t.deepEqual(errors, [])
+      t.true(turnsBehind <= PROMPT_TURNS, `${turnsBehind} turns behind`)
+      t.true(ran.length >= ((shape.turns ?? TURNS) - 3) * shape.perTurn, `${ran.length} ran`)
+      if (name === 'one-way' || name === 'publish') t.deepEqual(ran, [...ran.keys()])
+    },
+  )
 
-test('H5: a client relays large messages one at a time, until they wait only for its own turns', (t) => {
+test('H5: a client sends large messages one at a time, unless the latency is due to its own busy event loop', (t) => {
   const countInFlight = (tookMs, turnMs) => {
     const queue = new OrderedQueue('bravo', { incarnation: () => 1, counter: { next: 0 } })
     const slots = Array.from({ length: 20 }, () => queue.join(MIB, true))
@@ -92,7 +95,7 @@ test('H5: a client relays large messages one at a time, until they wait only for
 })
 
 test.serial(
-  'K24: large sends in flight do not time out while their receiver takes one after the other',
+  'K24: large sends in flight do not time out while the receiver reads them slowly, one by one',
   async (t) => {
     const mesh = new CountedMesh()
     const [sender, receiver] = await mesh.startCold('sender', 'receiver')
@@ -113,20 +116,23 @@ test.serial(
   },
 )
 
-test.serial('F3: only 32 streams of a busy reader get the large initial window', async (t) => {
-  const mesh = new CountedMesh({ reader: { turnMs: () => TURN_MS } })
-  const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
-  const counts = Array(40).fill(0)
-  worker.handle('endless', async function* (id) {
-    for (;;) {
-      counts[id] += 1
-      yield Buffer.alloc(16 * 1024)
-    }
-  })
-  await mesh.run(Promise.all(counts.map((_, id) => reader.stream('endless', id).next())))
-  await mesh.settle()
-  t.deepEqual(counts, [...Array(32).fill(128), ...Array(8).fill(4)])
-})
+test.serial(
+  'F3: only 32 streams of a reader with a busy event loop get the large initial window',
+  async (t) => {
+    const mesh = new CountedMesh({ reader: { turnMs: () => TURN_MS } })
+    const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
+    const counts = Array(40).fill(0)
+    worker.handle('endless', async function* (id) {
+      for (;;) {
+        counts[id] += 1
+        yield Buffer.alloc(16 * 1024)
+      }
+    })
+    await mesh.run(Promise.all(counts.map((_, id) => reader.stream('endless', id).next())))
+    await mesh.settle()
+    t.deepEqual(counts, [...Array(32).fill(128), ...Array(8).fill(4)])
+  },
+)
 
 test.serial(
   'F4: middleware can rerun a stream handler while the reader has not acknowledged its end',
@@ -199,7 +205,7 @@ test.serial('F4: a worker that closes after its handler has ended delivers the l
   t.deepEqual(got, [...Array(100).keys(), 'end'])
 })
 
-test.serial('F3: a single stall of the reader does not enlarge the read-ahead', async (t) => {
+test.serial('F3: a single event loop stall of a stream reader does not enlarge the read-ahead', async (t) => {
   const mesh = new CountedMesh({ reader: { turnMs: (which) => (which === 'recent' ? TURN_MS : 0) } })
   const [reader, worker] = (await mesh.start('reader', 'worker')).map((node) => withFeatures(node))
   let count = 0
@@ -239,13 +245,16 @@ async function overbook(names, options, work = () => {}, concurrency = 2) {
   return { started, most }
 }
 
-test.serial('V20: only idempotent calls go beyond the slots while their deadline is far', async (t) => {
-  t.is((await overbook(WORKERS, { deadline: 6_000_000 })).most, 2 * WORKERS.length)
-  t.true((await overbook(WORKERS, { deadline: 6_000_000, idempotent: true })).most >= 40)
-})
+test.serial(
+  'V20: a busy caller exceeds the concurrency of workers only with idempotent calls, if the deadline is far',
+  async (t) => {
+    t.is((await overbook(WORKERS, { deadline: 6_000_000 })).most, 2 * WORKERS.length)
+    t.true((await overbook(WORKERS, { deadline: 6_000_000, idempotent: true })).most >= 40)
+  },
+)
 
 test.serial(
-  'V20: calls for the only worker start in order, although they wait there for turns',
+  'V20: the calls of a busy caller start in order, although they queue at the only worker',
   async (t) => {
     const msOf = (id) => (id % 7 === 6 ? (1.2 + 0.4 * (id % 5)) * TURN_MS : 2)
     const work = (id, host) => new Promise((done) => host.after(msOf(id), done))
@@ -273,24 +282,30 @@ async function startStalledReader(options) {
   return { loop, mesh, made, open, reader, worker }
 }
 
-test.serial("F3: the streams of a computing loop's first turn get the large read-ahead", async (t) => {
-  const { loop, mesh, made, open } = await startStalledReader({})
-  const firsts = open(2)
-  loop.isSteady = true
-  await mesh.run(Promise.all(firsts))
-  await mesh.settle()
-  t.deepEqual(made, [64, 64])
-})
-
-test.serial('F3: after a single stall, streams keep a small read-ahead while each has a slot', async (t) => {
-  const { mesh, made, open } = await startStalledReader({ concurrency: 2 })
-  await mesh.run(Promise.all(open(2)))
-  for (let second = 0; second < 4; second += 1) await mesh.advance(1000)
-  t.deepEqual(made, [4, 4])
-})
+test.serial(
+  'F3: streams opened in the first event loop turn of a CPU-bound loop get the large read-ahead',
+  async (t) => {
+    const { loop, mesh, made, open } = await startStalledReader({})
+    const firsts = open(2)
+    loop.isSteady = true
+    await mesh.run(Promise.all(firsts))
+    await mesh.settle()
+    t.deepEqual(made, [64, 64])
+  },
+)
 
 test.serial(
-  'F3: after a single stall, streams run ahead to free the slots that others wait for',
+  'F3: after a single reader stall, streams keep a small read-ahead if none waits for a worker slot',
+  async (t) => {
+    const { mesh, made, open } = await startStalledReader({ concurrency: 2 })
+    await mesh.run(Promise.all(open(2)))
+    for (let second = 0; second < 4; second += 1) await mesh.advance(1000)
+    t.deepEqual(made, [4, 4])
+  },
+)
+
+test.serial(
+  'F3: after a single reader stall, streams read ahead to free the worker slots that others wait for',
   async (t) => {
     const { mesh, made, open } = await startStalledReader({ concurrency: 2 })
     const firsts = Promise.all(open(5))
@@ -300,25 +315,28 @@ test.serial(
   },
 )
 
-test.serial('F3: one claim of the large read-ahead holds for the later streams of that reader', async (t) => {
-  const { loop, mesh, made, open } = await startStalledReader({})
-  const firsts = open(1, 1000)
-  loop.isSteady = true
-  await mesh.run(Promise.all(firsts))
-  await mesh.settle()
-  loop.isSteady = false
-  await mesh.run(Promise.all(open(2)))
-  await mesh.settle()
-  t.deepEqual(made, [64, 64])
-})
+test.serial(
+  'F3: once a reader has requested the large read-ahead, its later streams get it too',
+  async (t) => {
+    const { loop, mesh, made, open } = await startStalledReader({})
+    const firsts = open(1, 1000)
+    loop.isSteady = true
+    await mesh.run(Promise.all(firsts))
+    await mesh.settle()
+    loop.isSteady = false
+    await mesh.run(Promise.all(open(2)))
+    await mesh.settle()
+    t.deepEqual(made, [64, 64])
+  },
+)
 
 for (const [title, options, slotMs, outcome] of [
-  ['gets the round trip of its claim added to the start timeout', {}, 11_000, 'started'],
-  ['gets that time with "wait" too', { wait: 5000 }, 11_000, 'started'],
-  ['still times out', {}, 13_000, 'not-sent'],
-  ['gets at most twice a short timeout', { timeout: 400 }, 1400, 'not-sent'],
+  ['gets one extra round trip added to its start timeout', {}, 11_000, 'started'],
+  ['also gets the extra round trip with the option "wait"', { wait: 5000 }, 11_000, 'started'],
+  ['still times out if no slot becomes free in the extended time', {}, 13_000, 'not-sent'],
+  ['has a short timeout at most doubled', { timeout: 400 }, 1400, 'not-sent'],
 ])
-  test.serial(`F6: a stream behind one with a deferred read-ahead ${title}`, async (t) => {
+  test.serial(`F6: a stream queued behind one whose read-ahead is deferred ${title}`, async (t) => {
     const { mesh, reader, worker } = await startStalledReader({})
     const slot = new EventEmitter()
     const freed = once(slot, 'free')

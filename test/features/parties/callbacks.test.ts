@@ -115,7 +115,7 @@ for (const [how, fail] of Object.entries(FAILURES)) {
     })
   }
 
-  test(`if the logger ${how}, the node goes on`, async (t) => {
+  test(`if the logger ${how}, the node still handles calls`, async (t) => {
     let calls = 0
     const write = () => {
       calls += 1

@@ -273,7 +273,7 @@ async function cellOf(role, { title, given }, expected) {
 
 for (const block of TABLE.trim().split(/\n(?=\S)/)) {
   const [title, ...lines] = block.split('\n')
-  test.serial(`the deadline of ${title}`, async (t) => {
+  test.serial(`duration and result match the table of deadlines for ${title}`, async (t) => {
     for (const line of lines) {
       const [given, member, client] = line.split('|').map((cell) => cell.trim())
       t.is(await cellOf('member', { title, given }, member), member, `a member, with ${given}`)

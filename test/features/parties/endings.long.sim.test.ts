@@ -19,22 +19,19 @@ async function reading({ sim, party, far, wait }, alsoDoes = () => {}) {
   return seen
 }
 
-scene(
-  'E1: close finishes the messages that have arrived, whose handlers can still call',
-  async (t, stage) => {
-    const { sim, party, far, failure } = stage
-    const saved = []
-    far.handle('save', (row) => void saved.push(row))
-    const seen = await reading(stage, (row) => party.call('save', row, FAR))
-    await sim.settle(party.close({ drain: 10_000 }), 2000)
-    t.deepEqual([seen.done, saved, seen.gaps], [numbers(20), numbers(20), []])
-    t.is((await failure(party.call('save', 0, FAR))).code, 'CLOSED')
-    t.is((await failure(party.publish('rows', 0))).code, 'CLOSED')
-  },
-)
+scene('E1: close() drains received messages, and their handlers can still make calls', async (t, stage) => {
+  const { sim, party, far, failure } = stage
+  const saved = []
+  far.handle('save', (row) => void saved.push(row))
+  const seen = await reading(stage, (row) => party.call('save', row, FAR))
+  await sim.settle(party.close({ drain: 10_000 }), 2000)
+  t.deepEqual([seen.done, saved, seen.gaps], [numbers(20), numbers(20), []])
+  t.is((await failure(party.call('save', 0, FAR))).code, 'CLOSED')
+  t.is((await failure(party.publish('rows', 0))).code, 'CLOSED')
+})
 
 scene(
-  'E1: close finishes a backlog of megabytes, although the publisher goes on',
+  'E1: close() drains a subscription backlog of megabytes while the publisher keeps publishing',
   async (t, { sim, party, far, wait }) => {
     const [done, gaps] = [[], []]
     const handler = (_, { seq }) => wait(20).then(() => done.push(seq))
@@ -50,14 +47,14 @@ scene(
   },
 )
 
-scene('E4: what the drain cuts off is a gap', async (t, stage) => {
+scene('E4: messages left unhandled at the drain timeout are reported as a gap', async (t, stage) => {
   const seen = await reading(stage)
   await stage.sim.settle(stage.party.close({ drain: 120 }))
   t.like(seen.gaps[0], { from: 'far', topic: 'rows', first: seen.begun + 1, last: 20, reason: 'closed' })
 })
 
 scene(
-  'E2: close waits neither for a handler or loop that awaits it, nor for idle subscriptions',
+  'E2: close() waits neither for a handler or loop that awaits it, nor for idle subscriptions',
   async (t, { sim, party, far, wait }) => {
     const closed = []
     const close = async () => {
@@ -83,7 +80,7 @@ scene(
 )
 
 scene(
-  'E1: close finishes calls, messages, publications, streams and the work under a lock',
+  'E1: close() lets pending calls, sends, publishes, streams and lock callbacks finish',
   async (t, { sim, party, far, wait }) => {
     const got = []
     far.handle('long', () => wait(4000).then(() => 'done'))
@@ -110,7 +107,7 @@ scene(
 )
 
 scene(
-  'H2: a party that is killed loses its calls, streams and waits, and its lock keeps its ttl',
+  'H2: a crash cancels the calls, streams and lock waits of a caller, but its lock lasts until its ttl',
   async (t, { sim, party, hub, far, host }) => {
     const ended = []
     for (const node of [hub, far])
@@ -140,7 +137,7 @@ scene(
   },
 )
 
-scene('H2: a subscriber that is killed holds no publisher back', async (t, { sim, party, far, host }) => {
+scene('H2: a crashed subscriber does not block its publisher', async (t, { sim, party, far, host }) => {
   await sim.settle(party.subscribe('pictures', () => {}))
   await sim.run(5000)
   sim.crash(host)
@@ -152,7 +149,7 @@ scene('H2: a subscriber that is killed holds no publisher back', async (t, { sim
 })
 
 scene(
-  'H1: a party that is cut off for a while loses no call and no message',
+  'H1: a short partition loses no pending call and no published message',
   async (t, { sim, party, far, host, wait }) => {
     const [got, gaps] = [[], []]
     far.handle('long', (_, { signal }) => wait(20_000).then(() => signal.aborted))
@@ -168,16 +165,19 @@ scene(
   },
 )
 
-scene('H1: silence alone ends no call', async (t, { sim, party, far, host, wait }) => {
-  far.handle('long', (_, { signal }) => wait(50_000).then(() => signal.aborted))
-  const call = party.call('long', 0, { ...FAR, deadline: 120_000 })
-  await sim.run(100)
-  sim.stall(host, 40_000)
-  t.false(await sim.settle(call))
-})
+scene(
+  'H1: a call is not canceled when its caller stalls for 40 s',
+  async (t, { sim, party, far, host, wait }) => {
+    far.handle('long', (_, { signal }) => wait(50_000).then(() => signal.aborted))
+    const call = party.call('long', 0, { ...FAR, deadline: 120_000 })
+    await sim.run(100)
+    sim.stall(host, 40_000)
+    t.false(await sim.settle(call))
+  },
+)
 
 scene(
-  'the work goes on, once and in order, while the neighbor restarts',
+  'sends, calls and publishes each arrive exactly once while the hub node restarts',
   async (t, { sim, party, far }) => {
     const got = { send: [], call: [], publish: [] }
     for (const verb of ['send', 'call']) far.handle(verb, (number) => void got[verb].push(number))
@@ -202,7 +202,7 @@ scene(
 )
 
 scene(
-  'H3: all that a revoked party has open ends',
+  'H3: revoking a certificate fails the pending calls, streams and locks of its owner',
   async (t, { sim, party, hub, far, isClient, revoke, failure }) => {
     const ended = []
     far.handle('wait', (_, { signal }) => aborted(signal).then(() => ended.push('handler')))

@@ -12,7 +12,7 @@ async function all(items) {
 }
 
 scene(
-  'the option id wins over a forwarded header, and a call without it inherits that',
+  'the option id overrides a forwarded zmqnet.id header, which applies otherwise',
   async (t, stage) => {
     const { sim, party, hub, far } = stage
     const describe = ({ id, headers }) => `${id} ${headers.tenant}`
@@ -47,7 +47,7 @@ scene(
 )
 
 scene(
-  'an id that is empty or not a string leaves the forwarded one in place, and warns',
+  'an empty or invalid option id is ignored with one warning, and the forwarded id applies',
   async (t, { sim, party, far }) => {
     const warnings = () => sim.trace.filter((line) => line.includes('"id" of a call is empty or not'))
     far.handle('who', (_, { id }) => id)
@@ -61,7 +61,7 @@ scene(
 )
 
 scene(
-  'the methods of a context work when they are taken out of it',
+  'the methods of a handler context work when destructured',
   async (t, { sim, party, hub, far }) => {
     far.handle('price', () => 4)
     far.handle('prices', async function* () {
@@ -89,7 +89,7 @@ scene(
 )
 
 scene(
-  'undefined in an array arrives as null, and a whole reply stays undefined',
+  'undefined in an array arrives as null, but an undefined reply stays undefined',
   async (t, { sim, party, far }) => {
     far.handle('notify', (users) => Promise.all(users.map(async () => {})))
     far.handle('nothing', () => {})
@@ -101,7 +101,7 @@ scene(
 )
 
 scene(
-  'a schedule whose id an ordinary job has warns, and the same schedule again does not',
+  'jobs.add warns if a cron schedule reuses the id of an ordinary job, but not for a repeated schedule',
   async (t, stage) => {
     const { sim, party, host, far } = stage
     const cron = '30 2 * * *'

@@ -29,7 +29,7 @@ async function msToStop(sim, options) {
   return sim.now - startedAt
 }
 
-test('E7: retained values cross a thin link for as long as that takes, with one warning', async (t) => {
+test('E7: a closing node hands over all retained values on a slow link, however long it takes, and warns once', async (t) => {
   await using sim = await withValues(['new'], 500, { bytesPerSecond: 200_000 })
   t.true((await msToStop(sim)) > 17_000)
   t.is(await valuesAt(sim, 'new'), 500)
@@ -37,7 +37,7 @@ test('E7: retained values cross a thin link for as long as that takes, with one 
 })
 
 for (const blockedMs of [0, 12_000])
-  test(`E7: retained values wait for a successor that has computed for ${blockedMs} ms`, async (t) => {
+  test(`E7: the handover of retained values waits for a successor that was already blocked for ${blockedMs} ms`, async (t) => {
     await using sim = await withValues(['new'], 5)
     sim.stall('new', blockedMs + 12_000)
     await sim.run(blockedMs)
@@ -45,14 +45,14 @@ for (const blockedMs of [0, 12_000])
     t.is(await valuesAt(sim, 'new'), 5)
   })
 
-test('E7: a member that answers is used at once', async (t) => {
+test('E7: a closing node hands over to a responsive member without waiting for blocked ones', async (t) => {
   await using sim = await withValues(['a', 'b', 'c'], 5)
   for (const name of ['a', 'b']) sim.stall(name, 60_000)
   t.true((await msToStop(sim)) < 1500)
   t.is(await valuesAt(sim, 'c'), 5)
 })
 
-test('E7: blocked members get 15 s once, over all handovers, and the loss is counted', async (t) => {
+test('E7: all handovers together wait 15 s for blocked members, then log the number of lost values', async (t) => {
   await using sim = await withValues(['a', 'b', 'c'], 5)
   for (const name of ['old', 'a']) sim.node(name).keepFor('orders', { group: 'mail' })
   await sim.run(2000)
@@ -63,7 +63,7 @@ test('E7: blocked members get 15 s once, over all handovers, and the loss is cou
   t.is(warningsOf(sim, /Retained values .*: 5;/).length, 1)
 })
 
-test('E7: no handover waits for dead members, or with a drain of 0', async (t) => {
+test('E7: close() does not wait for a handover to a dead member, or with drain: 0', async (t) => {
   for (const drain of [1000, 0]) {
     await using sim = await withValues(['a'], 5)
     if (drain === 0) sim.stall('a', 60_000)
@@ -73,7 +73,7 @@ test('E7: no handover waits for dead members, or with a drain of 0', async (t) =
   }
 })
 
-test('E7: the backlog of a group crosses a thin link for longer than 15 s', async (t) => {
+test("E7: the handover of a group's backlog completes on a slow link, although it takes over 15 s", async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['old', 'new'], network: { bytesPerSecond: 150_000 } })
   sim.node('old').keepFor('orders', { group: 'mail' })
   await sim.run(2000)
@@ -88,7 +88,7 @@ test('E7: the backlog of a group crosses a thin link for longer than 15 s', asyn
 })
 
 for (const end of ['crash', 'stop'])
-  test(`E7: after a checkpoint and a ${end}, a member has the values and the messages`, async (t) => {
+  test(`E7: retained values and recent messages survive a ${end} of their node after a handover checkpoint`, async (t) => {
     await using sim = await withValues(['new', 'reader'], 5)
     const got = []
     await sim.settle(sim.node('reader').subscribe('news', (id) => got.push(id), { onGap: () => {} }))

@@ -14,7 +14,7 @@ function pauseAll(sim, names, ms) {
 }
 
 for (const group of [undefined, 'mail'])
-  test(`a client keeps its ${group ? 'group' : 'subscription'} through a pause of all processes`, async (t) => {
+  test(`a client's ${group ? 'group' : 'subscription'} misses no message when all processes pause for 2 minutes`, async (t) => {
     await using sim = await simulate({ seed: 1, nodes: ['hub', 'shop'] })
     const web = await sim.client('hub')
     const got = []
@@ -38,7 +38,7 @@ const HOLDUPS = {
 
 for (const [holdup, strike] of Object.entries(HOLDUPS))
   for (const role of ['member', 'client'])
-    test(`the stream and upload of a ${role} outlast ${holdup}`, async (t) => {
+    test(`a stream with an upload from a ${role} completes despite ${holdup}`, async (t) => {
       await using sim = await simulate({ seed: 1, nodes: ['hub', 'worker'] })
       const client = await sim.client('hub')
       const [reader, name] = role === 'client' ? [client, 'client-1'] : [sim.node('hub'), 'hub']
@@ -58,7 +58,7 @@ for (const [holdup, strike] of Object.entries(HOLDUPS))
       t.deepEqual(got, numbers(20))
     })
 
-test('a large reply outlasts a pause of both nodes', async (t) => {
+test('a large reply completes although both nodes pause for 60 s during its transfer', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['a', 'b'], network: { bytesPerSecond: 1e6 } })
   sim.node('b').handle('file', () => Buffer.alloc(3e6))
   await sim.run(2000)

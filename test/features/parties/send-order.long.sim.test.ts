@@ -14,7 +14,7 @@ function record(node, ...verbs) {
 }
 
 for (const to of ['hub', 'far']) {
-  scene(`sends of all sizes to ${to} arrive in their order`, async (t, { sim, party }) => {
+  scene(`sends of mixed sizes to "${to}" arrive in order`, async (t, { sim, party }) => {
     const got = record(sim.node(to), 'version')
     const sizes = [0, 600, 0, 0, 3000, 700, 0, 2000, 511, 0]
     await sim.settle(Promise.all(sizes.map((kib, at) => party.send('version', bodyOf(at + 1, kib), { to }))))
@@ -22,7 +22,7 @@ for (const to of ['hub', 'far']) {
   })
 
   scene(
-    `the time behind a large send to ${to} counts only toward a timeout that was given`,
+    `time queued behind a large send to "${to}" counts toward an explicit timeout, not the default`,
     async (t, { sim, party, failure }) => {
       const got = record(sim.node(to), 'version')
       sim.setFaults({ delayMs: [200, 200], bytesPerSecond: 1_500_000 })
@@ -40,7 +40,7 @@ for (const to of ['hub', 'far']) {
 }
 
 scene(
-  'other verbs and calls pass a large send, also thousands between the held ones',
+  'calls and sends of other verbs overtake a large send, while sends of its verb stay in order',
   async (t, { sim, party, hub }) => {
     const got = record(hub, 'version', 'other')
     const to = { to: 'hub' }
@@ -58,7 +58,7 @@ scene(
 )
 
 scene(
-  'sends behind a large one keep their order through a restart of the receiver',
+  'sends queued behind a large one keep their order across a restart of the receiver',
   async (t, { sim, party }) => {
     await sim.stop('far')
     const sends = [0, 600, 0, 600, 0].map((kib, at) => party.send('version', bodyOf(at + 1, kib), FAR))
@@ -72,7 +72,7 @@ scene(
 )
 
 scene(
-  'a burst of large sends to a frozen member fails together, and not one timeout after the other',
+  'a burst of large sends to a frozen member times out together, not one after another',
   async (t, { sim, party, failure }) => {
     sim.pause('far')
     const sends = numbers(8).map((number) => party.send('version', bodyOf(number, 600), FAR).catch((e) => e))
@@ -84,7 +84,7 @@ scene(
 )
 
 scene(
-  'a held send ends with its signal, and with its sender',
+  'a queued send fails with ABORTED on its signal, and with CLOSED when its sender closes',
   async (t, { sim, party, hub, failure }) => {
     const got = record(hub, 'version')
     const to = { to: 'hub' }
@@ -101,7 +101,7 @@ scene(
   PLAIN,
 )
 
-test('a burst of a client that outlasts the default timeout goes on when its node shuts down', async (t) => {
+test("a client's publish burst that outlasts the default timeout completes although its node shuts down", async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['hub', 'far'] })
   const client = await sim.client({ seeds: ['hub'] })
   await sim.run(2000)

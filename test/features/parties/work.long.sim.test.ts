@@ -7,7 +7,7 @@ import { all, FAR, KIB, numbers, scene } from './scene.ts'
 const LOSSY = { seeds: 3, network: { delayMs: [1, 10] } }
 
 scene(
-  'a call runs where it should, and may use nearly all of its deadline',
+  'a call runs on the member named in "to", and may use nearly all of its deadline',
   async (t, { sim, party, hub, far, wait }) => {
     for (const node of [hub, far]) node.handle('who', () => node.name)
     far.handle('long', () => wait(900).then(() => 'done'))
@@ -22,46 +22,49 @@ scene(
   },
 )
 
-scene('errors have the same codes, and name no inner verb', async (t, { party, far, failure }) => {
-  far.handle('fail', () => Promise.reject(Object.assign(new Error('no'), { code: 'E' })))
-  const expected = [
-    ['HANDLER_FAILED', party.call('fail', 0, FAR)],
-    ['UNKNOWN_VERB', party.call('nothing', 0, FAR)],
-    ['UNKNOWN_VERB', party.send('nothing', 0, FAR)],
-    ['NO_PROVIDER', party.call('nothing')],
-    ['ABORTED', party.call('fail', 0, { signal: AbortSignal.abort() })],
-    ['ABORTED', party.send('fail', 0, { ...FAR, signal: AbortSignal.abort() })],
-    ['ABORTED', party.subscribe('a', { signal: AbortSignal.abort() })],
-    ...[
-      party.call('fail', 0, null),
-      party.call('', 0),
-      party.call('fail', new Map()),
-      party.call('fail', 0, { to: 'nobody' }),
-      party.call('fail', 0, { deadline: -1 }),
-      party.send('fail', 0, { to: 'nobody' }),
-      party.send('fail', () => {}, FAR),
-      party.send('fail', 0, { ...FAR, timeout: 'soon' }),
-      party.send('fail', 0, { ...FAR, headers: 'text' }),
-      party.send('fail', 0, null),
-      party.publish('a/#', 1),
-      party.publish('a', 1, null),
-      party.subscribe('a/#/b'),
-      party.retained('a/+'),
-      party.close(null),
-    ].map((operation) => ['INVALID_ARGUMENT', operation]),
-  ]
-  const errors = await Promise.all(expected.map(([, operation]) => failure(operation)))
-  t.deepEqual(
-    errors.map(({ code }) => code),
-    expected.map(([code]) => code),
-  )
-  t.deepEqual(
-    errors.map(({ message }) => message).filter((message) => message.includes('zmqnet.')),
-    [],
-  )
-})
+scene(
+  'failed operations have the expected error codes, and their messages name no internal verb',
+  async (t, { party, far, failure }) => {
+    far.handle('fail', () => Promise.reject(Object.assign(new Error('no'), { code: 'E' })))
+    const expected = [
+      ['HANDLER_FAILED', party.call('fail', 0, FAR)],
+      ['UNKNOWN_VERB', party.call('nothing', 0, FAR)],
+      ['UNKNOWN_VERB', party.send('nothing', 0, FAR)],
+      ['NO_PROVIDER', party.call('nothing')],
+      ['ABORTED', party.call('fail', 0, { signal: AbortSignal.abort() })],
+      ['ABORTED', party.send('fail', 0, { ...FAR, signal: AbortSignal.abort() })],
+      ['ABORTED', party.subscribe('a', { signal: AbortSignal.abort() })],
+      ...[
+        party.call('fail', 0, null),
+        party.call('', 0),
+        party.call('fail', new Map()),
+        party.call('fail', 0, { to: 'nobody' }),
+        party.call('fail', 0, { deadline: -1 }),
+        party.send('fail', 0, { to: 'nobody' }),
+        party.send('fail', () => {}, FAR),
+        party.send('fail', 0, { ...FAR, timeout: 'soon' }),
+        party.send('fail', 0, { ...FAR, headers: 'text' }),
+        party.send('fail', 0, null),
+        party.publish('a/#', 1),
+        party.publish('a', 1, null),
+        party.subscribe('a/#/b'),
+        party.retained('a/+'),
+        party.close(null),
+      ].map((operation) => ['INVALID_ARGUMENT', operation]),
+    ]
+    const errors = await Promise.all(expected.map(([, operation]) => failure(operation)))
+    t.deepEqual(
+      errors.map(({ code }) => code),
+      expected.map(([code]) => code),
+    )
+    t.deepEqual(
+      errors.map(({ message }) => message).filter((message) => message.includes('zmqnet.')),
+      [],
+    )
+  },
+)
 
-scene('messages run at the member that they name, in their order', async (t, { sim, party, hub, far }) => {
+scene('sends are handled in order by the member named in "to"', async (t, { sim, party, hub, far }) => {
   const got = []
   for (const node of [hub, far])
     node.handle(
@@ -80,7 +83,7 @@ scene('messages run at the member that they name, in their order', async (t, { s
 })
 
 scene(
-  'a stream, an upload and a map do all their work',
+  'a stream, an upload and map() complete despite 2% message loss',
   async (t, { sim, party, far }) => {
     far.handle('count', async function* (count) {
       yield* numbers(count)
@@ -100,22 +103,25 @@ scene(
   LOSSY,
 )
 
-scene('publications keep their order, and the last one is retained', async (t, { sim, party, far }) => {
-  const got = []
-  await sim.settle(far.subscribe('state', ({ number }) => void got.push(number)))
-  const value = { number: 1, picture: Buffer.alloc(600 * KIB) }
-  const published = [party.publish('state', value, { retain: true })]
-  // The program uses the same object again.
-  Object.assign(value, { number: 2, picture: undefined })
-  published.push(party.publish('state', value, { retain: true }))
-  await sim.settle(Promise.all(published))
-  await sim.run(100)
-  t.deepEqual(got, [1, 2])
-  t.is((await sim.settle(party.retained('state'))).number, 2)
-})
+scene(
+  'a large and a small publish arrive in order, and the last value is retained',
+  async (t, { sim, party, far }) => {
+    const got = []
+    await sim.settle(far.subscribe('state', ({ number }) => void got.push(number)))
+    const value = { number: 1, picture: Buffer.alloc(600 * KIB) }
+    const published = [party.publish('state', value, { retain: true })]
+    // The program uses the same object again.
+    Object.assign(value, { number: 2, picture: undefined })
+    published.push(party.publish('state', value, { retain: true }))
+    await sim.settle(Promise.all(published))
+    await sim.run(100)
+    t.deepEqual(got, [1, 2])
+    t.is((await sim.settle(party.retained('state'))).number, 2)
+  },
+)
 
 scene(
-  'publications keep their order when messages are lost',
+  'published messages arrive in order despite 5% message loss',
   async (t, { sim, party, far }) => {
     const got = []
     await sim.settle(far.subscribe('rows', (row) => void got.push(row)))
@@ -135,7 +141,7 @@ scene(
 )
 
 scene(
-  'a burst of publications waits in line, and a wrong one costs only itself',
+  'a burst of publishes arrives in order, and one with an invalid topic fails alone',
   async (t, { sim, party, far }) => {
     const got = []
     await sim.settle(far.subscribe('rows', ({ row }) => void got.push(row)))
@@ -154,60 +160,54 @@ scene(
   },
 )
 
-scene(
-  'a message that is aborted on its way holds up no later one',
-  async (t, { sim, party, far, failure }) => {
-    const got = []
-    far.handle('note', (body) => void got.push(body.length))
-    const abort = new AbortController()
-    const first = party.send('note', Buffer.alloc(1), FAR)
-    const large = party.send('note', Buffer.alloc(3000 * KIB), { ...FAR, signal: abort.signal })
-    const last = party.send('note', Buffer.alloc(2), FAR)
-    abort.abort()
-    t.is((await failure(large)).code, 'ABORTED')
-    await sim.settle(Promise.all([first, last]), 500)
-    t.deepEqual(got, [1, 2])
-  },
-)
+scene('aborting a large send does not block later sends', async (t, { sim, party, far, failure }) => {
+  const got = []
+  far.handle('note', (body) => void got.push(body.length))
+  const abort = new AbortController()
+  const first = party.send('note', Buffer.alloc(1), FAR)
+  const large = party.send('note', Buffer.alloc(3000 * KIB), { ...FAR, signal: abort.signal })
+  const last = party.send('note', Buffer.alloc(2), FAR)
+  abort.abort()
+  t.is((await failure(large)).code, 'ABORTED')
+  await sim.settle(Promise.all([first, last]), 500)
+  t.deepEqual(got, [1, 2])
+})
+
+scene('subscribe() honors the options history, retained and self', async (t, { sim, party, far }) => {
+  await sim.settle(Promise.all([far.publish('old', 1), far.publish('kept', 2, { retain: true })]))
+  const got = { history: [], retained: [], self: [], others: [], far: [] }
+  const into =
+    (list) =>
+    (value, { headers }) =>
+      void got[list].push([value, headers])
+  await sim.settle(
+    Promise.all([
+      party.subscribe('old', into('history'), { history: 1 }),
+      party.subscribe('kept', into('retained'), { retained: true }),
+      party.subscribe('chat', into('self')),
+      party.subscribe('chat', into('others'), { self: false }),
+      far.subscribe('chat', into('far')),
+    ]),
+  )
+  await sim.settle(party.publish('chat', 'mine', { headers: { a: 'b' } }))
+  await sim.run(100)
+  await sim.settle(sim.node('hub').publish('chat', 'theirs'))
+  await sim.run(500)
+  const both = [
+    ['mine', { a: 'b' }],
+    ['theirs', {}],
+  ]
+  t.deepEqual(got, {
+    history: [[1, {}]],
+    retained: [[2, {}]],
+    self: both,
+    others: both.slice(1),
+    far: both,
+  })
+})
 
 scene(
-  'a subscription gets history, retained values and news, and its own only with self',
-  async (t, { sim, party, far }) => {
-    await sim.settle(Promise.all([far.publish('old', 1), far.publish('kept', 2, { retain: true })]))
-    const got = { history: [], retained: [], self: [], others: [], far: [] }
-    const into =
-      (list) =>
-      (value, { headers }) =>
-        void got[list].push([value, headers])
-    await sim.settle(
-      Promise.all([
-        party.subscribe('old', into('history'), { history: 1 }),
-        party.subscribe('kept', into('retained'), { retained: true }),
-        party.subscribe('chat', into('self')),
-        party.subscribe('chat', into('others'), { self: false }),
-        far.subscribe('chat', into('far')),
-      ]),
-    )
-    await sim.settle(party.publish('chat', 'mine', { headers: { a: 'b' } }))
-    await sim.run(100)
-    await sim.settle(sim.node('hub').publish('chat', 'theirs'))
-    await sim.run(500)
-    const both = [
-      ['mine', { a: 'b' }],
-      ['theirs', {}],
-    ]
-    t.deepEqual(got, {
-      history: [[1, {}]],
-      retained: [[2, {}]],
-      self: both,
-      others: both.slice(1),
-      far: both,
-    })
-  },
-)
-
-scene(
-  'the store reads, writes, watches and locks',
+  'store get, put, watch and lock work despite 2% message loss',
   async (t, { sim, party, far, wait }) => {
     const watch = party.store.watch('k')
     await sim.settle(watch.next())
@@ -227,7 +227,7 @@ scene(
 )
 
 scene(
-  'thousands of subscriptions all stay, and a client is refused its 8,193rd',
+  '8,192 subscriptions work at once, and a client is refused one more',
   async (t, { sim, party, far, isClient, failure }) => {
     const [got, gaps] = [[], []]
     const subscribe = (row) =>
