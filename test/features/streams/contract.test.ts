@@ -33,6 +33,6 @@ async function typed(node: Node<Contract>, client: Client<Contract>, untyped: No
   for await (const item of untyped.stream('any', 1, { input: Readable.from([]) })) item.anything()
 }
 
-test('a contract gives the types of streams', (t) => {
+test('a contract type makes the compiler check the verbs, bodies and items of streams', (t) => {
   t.is(typeof typed, 'function')
 })

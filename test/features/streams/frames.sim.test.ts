@@ -8,7 +8,7 @@ import { StreamReceiver } from '../../../src/features/streams/receiver.ts'
 
 const id = fc.integer({ min: 0, max: 2 ** 46 })
 
-test('the items of a chunk are read as they were written, and a cut one is malformed', (t) => {
+test('the items of a chunk frame round-trip, and readItem returns undefined for a truncated item', (t) => {
   const address = fc.record({ to: fc.constantFrom('reader', 'provider'), id })
   const bodies = fc.array(fc.uint8Array(), { minLength: 1 })
   const property = fc.property(address, bodies, (given, all) => {
@@ -31,7 +31,7 @@ test('the items of a chunk are read as they were written, and a cut one is malfo
   fc.assert(property, { seed: 1, numRuns: 50 })
 })
 
-test('any bytes are a frame or none, and any text is an opening or none', (t) => {
+test('readFrame and decodeOpening never throw on arbitrary input, and encodeOpening round-trips', (t) => {
   const property = fc.property(fc.uint8Array(), fc.string(), id, (bytes, text, number) => {
     readItem(readFrame(bytes)?.payload ?? Buffer.alloc(0), 0)
     decodeOpening(text)
@@ -50,7 +50,7 @@ test('any bytes are a frame or none, and any text is an opening or none', (t) =>
   fc.assert(property, { seed: 1 })
 })
 
-test('an inlet refuses a chunk beyond its credit', (t) => {
+test('StreamReceiver refuses a chunk beyond its flow-control credit', (t) => {
   const inlet = new StreamReceiver(() => {})
   t.deepEqual([inlet.add(Buffer.alloc(70_000)), inlet.add(Buffer.alloc(1))], [true, false])
 })

@@ -36,28 +36,31 @@ function both(title, run) {
   for (const party of ['member', 'client']) test(`${title} (${party})`, (t) => run(t, party))
 }
 
-both('F3: items arrive in order, as they were at their yield, whatever their sizes', async (t, party) => {
-  const sizes = [0, 1, 9000, 700_000, 2, 40_000, 3]
-  for (const workers of [['a'], ['web']]) {
-    const { read } = await scene(
-      t,
-      party,
-      async function* (count) {
-        const [value, bytes] = [{ index: 0 }, Buffer.alloc(700_000)]
-        for (; value.index < count; value.index += 1) yield value
-        for (const size of sizes) yield bytes.fill(size % 251).subarray(0, size)
-        yield undefined
-      },
-      { workers },
-    )
-    const small = Array.from({ length: 3000 }, (_, index) => ({ index }))
-    const items = [...small, ...sizes.map((size) => Buffer.alloc(size, size % 251)), undefined]
-    t.deepEqual(await read(3000), { items })
-  }
-})
+both(
+  'F3: stream items of any size arrive in order, unaffected by mutation after their yield',
+  async (t, party) => {
+    const sizes = [0, 1, 9000, 700_000, 2, 40_000, 3]
+    for (const workers of [['a'], ['web']]) {
+      const { read } = await scene(
+        t,
+        party,
+        async function* (count) {
+          const [value, bytes] = [{ index: 0 }, Buffer.alloc(700_000)]
+          for (; value.index < count; value.index += 1) yield value
+          for (const size of sizes) yield bytes.fill(size % 251).subarray(0, size)
+          yield undefined
+        },
+        { workers },
+      )
+      const small = Array.from({ length: 3000 }, (_, index) => ({ index }))
+      const items = [...small, ...sizes.map((size) => Buffer.alloc(size, size % 251)), undefined]
+      t.deepEqual(await read(3000), { items })
+    }
+  },
+)
 
 both(
-  'F3: a stream holds its place and its middleware to its end, and others wait for it',
+  'F3: a stream holds its concurrency slot and stays inside its middleware until it ends',
   async (t, party) => {
     const log = []
     const { sim, reader, collect } = await scene(
@@ -82,17 +85,20 @@ both(
   },
 )
 
-both('F4: a generator that throws gives its items first, also when middleware hides it', async (t, party) => {
-  const { sim, read } = await scene(t, party, async function* () {
-    yield* [1, 2]
-    throw Object.assign(new Error('out of ink'), { code: 'INK' })
-  })
-  t.like(await read(), { items: [1, 2], error: { code: 'HANDLER_FAILED', remoteCode: 'INK' } })
-  sim.node('a').use((_, next) => next().catch(() => 'fine'))
-  t.like(await read(), { items: [1, 2], error: { code: 'HANDLER_FAILED' } })
-})
+both(
+  'F4: a generator that throws delivers its items, then HANDLER_FAILED, even if middleware catches it',
+  async (t, party) => {
+    const { sim, read } = await scene(t, party, async function* () {
+      yield* [1, 2]
+      throw Object.assign(new Error('out of ink'), { code: 'INK' })
+    })
+    t.like(await read(), { items: [1, 2], error: { code: 'HANDLER_FAILED', remoteCode: 'INK' } })
+    sim.node('a').use((_, next) => next().catch(() => 'fine'))
+    t.like(await read(), { items: [1, 2], error: { code: 'HANDLER_FAILED' } })
+  },
+)
 
-both('F4: a stream whose provider dies throws, and is not repeated', async (t, party) => {
+both('F4: a stream whose worker dies throws PEER_DOWN, and is not retried', async (t, party) => {
   for (const given of [{ idempotent: true }, { to: 'a' }]) {
     let runs = 0
     const { sim, read } = await scene(
@@ -114,30 +120,33 @@ both('F4: a stream whose provider dies throws, and is not repeated', async (t, p
   }
 })
 
-both('F5: break, the signal and the deadline end the generator and free its place', async (t, party) => {
-  let ends = 0
-  const { sim, reader, collect, pending } = await scene(t, party, async function* () {
-    try {
-      for (;;) yield 'x'.repeat(1000)
-    } finally {
-      ends += 1
-    }
-  })
-  const controller = new AbortController()
-  const streams = [{}, { signal: controller.signal }, { deadline: 500 }].map((given) =>
-    reader.stream('job', 1, given),
-  )
-  await sim.settle(Promise.all(streams.map((stream) => stream.next())))
-  await streams[0].return()
-  controller.abort()
-  await sim.run(1000)
-  t.deepEqual([ends, pending()], [3, 0])
-  const [left, aborted, late] = await sim.settle(Promise.all(streams.map(collect)))
-  t.deepEqual([left, aborted.items, aborted.error.code], [{ items: [] }, [], 'ABORTED'])
-  t.true(late.items.length > 0 && late.error.outcome !== 'not-sent')
-})
+both(
+  'F5: break, an abort or the deadline ends the generator of a stream and frees its slot',
+  async (t, party) => {
+    let ends = 0
+    const { sim, reader, collect, pending } = await scene(t, party, async function* () {
+      try {
+        for (;;) yield 'x'.repeat(1000)
+      } finally {
+        ends += 1
+      }
+    })
+    const controller = new AbortController()
+    const streams = [{}, { signal: controller.signal }, { deadline: 500 }].map((given) =>
+      reader.stream('job', 1, given),
+    )
+    await sim.settle(Promise.all(streams.map((stream) => stream.next())))
+    await streams[0].return()
+    controller.abort()
+    await sim.run(1000)
+    t.deepEqual([ends, pending()], [3, 0])
+    const [left, aborted, late] = await sim.settle(Promise.all(streams.map(collect)))
+    t.deepEqual([left, aborted.items, aborted.error.code], [{ items: [] }, [], 'ABORTED'])
+    t.true(late.items.length > 0 && late.error.outcome !== 'not-sent')
+  },
+)
 
-both('F5: a reader that is killed or cut off frees the place', async (t, party) => {
+both('F5: a worker frees the slot of a stream whose reader crashes or is partitioned', async (t, party) => {
   const name = party === 'member' ? 'web' : 'client-1'
   for (const [fault, withinMs] of [
     [(sim) => sim.crash('web'), 2500],
@@ -155,7 +164,7 @@ both('F5: a reader that is killed or cut off frees the place', async (t, party) 
 })
 
 both(
-  'F6: silence, a pause and the wait for a place have limits, and the duration has none',
+  'F6: a stream is limited by idle, maxPause and timeout, but not in its total duration',
   async (t, party) => {
     const { sim, reader, collect, read, pending } = await scene(
       t,
@@ -181,21 +190,25 @@ both(
   },
 )
 
-both('F7: an ordinary handler gives one item, and call on a stream names the cure', async (t, party) => {
-  const { sim, reader, collect, read } = await scene(t, party, (body, { isStream }) => [body, isStream])
-  t.deepEqual(await read(1), { items: [[1, true]] })
-  const file = new Readable({ read() {}, destroy: (_, done) => done(new Error('no such file')) })
-  sim.node('a').handle('file', async () => file)
-  sim.node('a').handle('none', async function* () {})
-  const failure = (verb) => sim.settle(reader.call(verb).catch((error) => error))
-  t.like(await failure('none'), { code: 'INVALID_BODY', outcome: 'rejected' })
-  t.regex((await failure('file')).message, /"file" streams; read it with stream\(\)/)
-  t.true(file.destroyed)
-  t.deepEqual(await sim.settle(collect(reader.stream('none'))), { items: [] })
-  for (const given of [{ idle: 0 }, { input: 5 }]) t.is((await read(1, given)).error.code, 'INVALID_ARGUMENT')
-})
+both(
+  'F7: stream() of a plain handler yields one item, and call() of a streaming one suggests stream()',
+  async (t, party) => {
+    const { sim, reader, collect, read } = await scene(t, party, (body, { isStream }) => [body, isStream])
+    t.deepEqual(await read(1), { items: [[1, true]] })
+    const file = new Readable({ read() {}, destroy: (_, done) => done(new Error('no such file')) })
+    sim.node('a').handle('file', async () => file)
+    sim.node('a').handle('none', async function* () {})
+    const failure = (verb) => sim.settle(reader.call(verb).catch((error) => error))
+    t.like(await failure('none'), { code: 'INVALID_BODY', outcome: 'rejected' })
+    t.regex((await failure('file')).message, /"file" streams; read it with stream\(\)/)
+    t.true(file.destroyed)
+    t.deepEqual(await sim.settle(collect(reader.stream('none'))), { items: [] })
+    for (const given of [{ idle: 0 }, { input: 5 }])
+      t.is((await read(1, given)).error.code, 'INVALID_ARGUMENT')
+  },
+)
 
-both('an upload is read as fast as the handler reads it, by call and by stream', async (t, party) => {
+both('the input of an upload is pulled only as fast as the handler reads it', async (t, party) => {
   let [made, ahead] = [0, 0]
   const { sim, reader, collect } = await scene(t, party, async (_, { input }) => {
     const workMs = 20
@@ -219,31 +232,34 @@ both('an upload is read as fast as the handler reads it, by call and by stream',
   t.is(await sim.settle(reader.call('job')), 0)
 })
 
-both('F4: an upload that breaks throws in the handler, and at the caller', async (t, party) => {
-  const seen = []
-  const { sim, reader } = await scene(t, party, async (_, { input }) => {
-    try {
-      for await (const item of input) seen.push(item)
-      seen.push('complete')
-    } catch (error) {
-      seen.push(error.code)
+both(
+  'F4: an upload whose input throws or stalls fails both in the handler and at the caller',
+  async (t, party) => {
+    const seen = []
+    const { sim, reader } = await scene(t, party, async (_, { input }) => {
+      try {
+        for await (const item of input) seen.push(item)
+        seen.push('complete')
+      } catch (error) {
+        seen.push(error.code)
+      }
+    })
+    const cause = new Error('disk gone')
+    async function* broken() {
+      yield 1
+      throw cause
     }
-  })
-  const cause = new Error('disk gone')
-  async function* broken() {
-    yield 1
-    throw cause
-  }
-  const failure = (given) => sim.settle(reader.call('job', 1, given).catch((error) => error))
-  t.like(await failure({ input: broken() }), { code: 'ABORTED', cause })
-  const stuck = new Readable({ read() {} })
-  t.like(await failure({ input: stuck, idle: 500 }), { code: 'TIMEOUT' })
-  await sim.run(500)
-  t.deepEqual([seen, stuck.destroyed], [[1, 'ABORTED', 'ABORTED'], true])
-})
+    const failure = (given) => sim.settle(reader.call('job', 1, given).catch((error) => error))
+    t.like(await failure({ input: broken() }), { code: 'ABORTED', cause })
+    const stuck = new Readable({ read() {} })
+    t.like(await failure({ input: stuck, idle: 500 }), { code: 'TIMEOUT' })
+    await sim.run(500)
+    t.deepEqual([seen, stuck.destroyed], [[1, 'ABORTED', 'ABORTED'], true])
+  },
+)
 
 both(
-  'a handler that refuses passes the stream and its input on, and may stream from others',
+  'a refused stream fails over with its input to another worker, which can relay it with context.stream',
   async (t, party) => {
     const { sim, read } = await scene(
       t,
@@ -260,7 +276,7 @@ both(
 )
 
 both(
-  'E1: a planned stop of the provider, or of the node of the reader, lets the stream finish',
+  'E1: a stream finishes although its worker or the node of its reader closes gracefully',
   async (t, party) => {
     for (const name of ['a', 'web']) {
       const { sim, read } = await scene(t, party, async function* () {
@@ -273,16 +289,19 @@ both(
   },
 )
 
-both('E4: a stream that the drain cuts off does not look complete', async (t, party) => {
-  const { sim, read } = await scene(t, party, async function* (_, { signal }) {
-    yield 1
-    void sim.node('a').close({ drain: 500 })
-    await new Promise((resolve) => signal.addEventListener('abort', resolve))
-  })
-  t.like(await read(), { items: [1], error: { code: 'PEER_DOWN' } })
-})
+both(
+  'E4: a stream cut off by the drain timeout throws PEER_DOWN instead of ending normally',
+  async (t, party) => {
+    const { sim, read } = await scene(t, party, async function* (_, { signal }) {
+      yield 1
+      void sim.node('a').close({ drain: 500 })
+      await new Promise((resolve) => signal.addEventListener('abort', resolve))
+    })
+    t.like(await read(), { items: [1], error: { code: 'PEER_DOWN' } })
+  },
+)
 
-both('F2: paused streams make no other call fail', async (t, party) => {
+both('F2: 150 paused streams do not make another call fail', async (t, party) => {
   const { sim, reader } = await scene(t, party, async function* () {
     for (;;) yield Buffer.alloc(70_000)
   })
@@ -293,7 +312,7 @@ both('F2: paused streams make no other call fail', async (t, party) => {
   await Promise.all(streams.map((stream) => stream.return()))
 })
 
-test('the stream of a client stays at its closing node, and its next one starts at another', async (t) => {
+test("a client's open stream finishes on its closing node, and its next stream starts on another node", async (t) => {
   const { sim, collect } = await scene(t, 'member', async function* () {
     const workMs = 200
     for (let count = 0; count < 20; count += 1) yield await sim.sleep(workMs).then(() => count)
@@ -308,7 +327,7 @@ test('the stream of a client stays at its closing node, and its next one starts 
   t.is(client.node, 'a')
 })
 
-test('a client that closes lets its stream finish, and starts nothing new', async (t) => {
+test('a closing client finishes its open stream, and rejects new operations with CLOSED', async (t) => {
   const { sim, reader, collect } = await scene(t, 'client', function* () {
     for (let count = 0; count < 5000; count += 1) yield count
   })
@@ -320,7 +339,7 @@ test('a client that closes lets its stream finish, and starts nothing new', asyn
   await sim.settle(closed)
 })
 
-test('F4: a question of the provider between its end and the ack loses no item of a client', async (t) => {
+test('F4: a client that stalls before acknowledging the end of a stream loses no item', async (t) => {
   const { sim, read } = await scene(t, 'client', async function* (workMs) {
     await sim.sleep(workMs)
     for (let count = 0; count < 3; count += 1) yield count
@@ -329,7 +348,7 @@ test('F4: a question of the provider between its end and the ack loses no item o
   t.deepEqual(await read(2500), { items: [0, 1, 2] })
 })
 
-test('streams are whole on a network that loses, doubles and delays', async (t) => {
+test('streams arrive complete and in order despite message loss, duplication and delay', async (t) => {
   for (let seed = 1; seed <= 6; seed += 1) {
     const network = { loss: 0.03, duplicate: 0.03, delayMs: [1, 30] }
     const setup = (node) => node.handle('echo', (_, { input }) => input)
@@ -346,20 +365,23 @@ test('streams are whole on a network that loses, doubles and delays', async (t) 
   }
 })
 
-both('a slowly read upload and a handler that says it gets on are not idle', async (t, party) => {
-  const workMs = 200
-  const { sim, reader, read } = await scene(t, party, async (steps, context) => {
-    let rows = 0
-    for await (const _ of context.input) rows += await sim.sleep(workMs).then(() => 1)
-    for (let step = 0; step < Math.abs(steps); step += 1) {
-      await sim.sleep(workMs)
-      if (steps > 0) context.keepAlive()
-    }
-    return rows
-  })
-  const slow = { idle: 1000, input: Array(40).fill('row') }
-  t.deepEqual(await read(0, slow), { items: [40] })
-  t.is(await sim.settle(reader.call('job', 0, slow), 60_000), 40)
-  t.deepEqual(await read(40, { idle: 1000 }), { items: [0] })
-  t.like(await read(-40, { idle: 1000 }), { error: { code: 'TIMEOUT' } })
-})
+both(
+  'the idle timeout does not fire while a handler reads its upload slowly or calls keepAlive()',
+  async (t, party) => {
+    const workMs = 200
+    const { sim, reader, read } = await scene(t, party, async (steps, context) => {
+      let rows = 0
+      for await (const _ of context.input) rows += await sim.sleep(workMs).then(() => 1)
+      for (let step = 0; step < Math.abs(steps); step += 1) {
+        await sim.sleep(workMs)
+        if (steps > 0) context.keepAlive()
+      }
+      return rows
+    })
+    const slow = { idle: 1000, input: Array(40).fill('row') }
+    t.deepEqual(await read(0, slow), { items: [40] })
+    t.is(await sim.settle(reader.call('job', 0, slow), 60_000), 40)
+    t.deepEqual(await read(40, { idle: 1000 }), { items: [0] })
+    t.like(await read(-40, { idle: 1000 }), { error: { code: 'TIMEOUT' } })
+  },
+)
