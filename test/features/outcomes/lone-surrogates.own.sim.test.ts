@@ -12,23 +12,26 @@ const HALF = 'a\ud83c'
 const warnings = []
 process.removeAllListeners('warning').on('warning', ({ message }) => warnings.push(message))
 
-test.serial('only text of the user warns of its replacement, and only once', async (t) => {
-  await using sim = await simulate({ seed: 1, nodes: ['hub', 'far'] })
-  const [hub, far] = [sim.node('hub'), sim.node('far')]
-  far.handle('parse', (text) => JSON.parse(text))
-  far.handle('cut', (text) => ({ titles: [text.slice(0, 2)] }))
-  await sim.run(1000)
-  const error = await sim.settle(hub.call('parse', '🎉 hi').catch((thrown) => thrown))
-  t.true(error.remote.message.isWellFormed())
-  t.deepEqual(warnings, [])
-  for (const to of ['far', undefined])
-    t.deepEqual(await sim.settle(hub.call('cut', 'a🎉', { to })), { titles: ['a\ufffd'] })
-  await new Promise(setImmediate)
-  t.is(warnings.length, 1)
-  t.regex(warnings[0], /lone surrogate .* U\+FFFD/)
-})
+test.serial(
+  'replacing a lone surrogate warns once for user data, and never for an error message',
+  async (t) => {
+    await using sim = await simulate({ seed: 1, nodes: ['hub', 'far'] })
+    const [hub, far] = [sim.node('hub'), sim.node('far')]
+    far.handle('parse', (text) => JSON.parse(text))
+    far.handle('cut', (text) => ({ titles: [text.slice(0, 2)] }))
+    await sim.run(1000)
+    const error = await sim.settle(hub.call('parse', '🎉 hi').catch((thrown) => thrown))
+    t.true(error.remote.message.isWellFormed())
+    t.deepEqual(warnings, [])
+    for (const to of ['far', undefined])
+      t.deepEqual(await sim.settle(hub.call('cut', 'a🎉', { to })), { titles: ['a\ufffd'] })
+    await new Promise(setImmediate)
+    t.is(warnings.length, 1)
+    t.regex(warnings[0], /lone surrogate .* U\+FFFD/)
+  },
+)
 
-test('clip does not cut an emoji, and replaces a half that it is given', (t) => {
+test('clip never splits a surrogate pair, and replaces a lone surrogate with U+FFFD', (t) => {
   t.deepEqual(
     [1, 2, 3, 4].map((length) => clip('a🎉b', length)),
     ['a', 'a', 'a🎉', 'a🎉b'],

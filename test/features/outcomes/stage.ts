@@ -71,7 +71,7 @@ async function startFormed(stage) {
 export const MOMENTS = {
   'in a formed mesh': { begin: startFormed, mustWork: true },
   'in the first line': { begin: startActor, mustWork: true },
-  'at a node in its first line': {
+  'through a node that has just started': {
     roles: ['client'],
     mustWork: true,
     async begin(stage) {
@@ -112,6 +112,6 @@ export const MOMENTS = {
       return actor
     },
   },
-  'in the line before close()': { begin: startFormed, closes: true },
-  'in the first line, before close()': { begin: startActor, closes: true },
+  'immediately before close()': { begin: startFormed, closes: true },
+  'between startup and an immediate close()': { begin: startActor, closes: true },
 }

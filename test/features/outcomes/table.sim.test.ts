@@ -141,4 +141,6 @@ function* cells() {
 
 for (const [index, cell] of [...cells()].entries())
   if (!IS_QUICK || index % QUICK_STEP === 0)
-    test.serial(`${cell.title} has a true outcome (${cell.role})`, (t) => play(t, { ...cell, seed: index }))
+    test.serial(`the reported outcome matches what really happened: ${cell.title} (${cell.role})`, (t) =>
+      play(t, { ...cell, seed: index }),
+    )
