@@ -35,7 +35,7 @@ async function start(t: ExecutionContext, seed = 1) {
   return { sim, heard, losses, write }
 }
 
-test('F1: items of all sizes arrive once and in order, on a network with faults', async (t) => {
+test('F1: a channel delivers items of all sizes once and in order, despite loss, duplication and reordering', async (t) => {
   for (const seed of [1, 2, 3]) {
     const { sim, heard, losses, write } = await start(t, seed)
     sim.setFaults({ loss: 0.1, duplicate: 0.1, reorder: 0.2 })
@@ -48,7 +48,7 @@ test('F1: items of all sizes arrive once and in order, on a network with faults'
   }
 })
 
-test('F1: the items of one turn travel together', async (t) => {
+test('F1: a channel batches the items written in one event loop turn', async (t) => {
   const { sim, heard, write } = await start(t)
   for (const number of upTo(1000)) write(number)
   const sent = () => sim.node('here').status().counters.sent
@@ -57,7 +57,7 @@ test('F1: the items of one turn travel together', async (t) => {
   t.true(sent() - before < 5)
 })
 
-test('F1, F2: a batch is confirmed each time and taken once, and a wrong one never', async (t) => {
+test('F1, F2: a duplicate batch is acknowledged but delivered once, and an invalid batch is refused', async (t) => {
   const { sim, heard } = await start(t)
   const give = (body: unknown) => sim.settle(sim.node('here').call(VERB, body, { to: 'there' }))
   const fields = { fromIncarnation: 1, sequence: 1, dropped: 0, waiting: 0, items: [Buffer.alloc(4)] }
@@ -67,7 +67,7 @@ test('F1, F2: a batch is confirmed each time and taken once, and a wrong one nev
   t.deepEqual([await give(batch), await give(batch), heard], [true, true, [0]])
 })
 
-test('F1: a short partition loses no item, and both ends learn what a long one lost', async (t) => {
+test('F1: a channel loses no item in a short partition, and both ends emit channel:lost after a long one', async (t) => {
   const { sim, heard, losses, write } = await start(t)
   for (const ms of [15_000, 40_000]) {
     sim.partition(['here'], ['there'])
@@ -84,7 +84,7 @@ test('F1: a short partition loses no item, and both ends learn what a long one l
   t.deepEqual(losses, ['out unreachable 1', 'out unreachable 1', 'in dropped 2'])
 })
 
-test('F1: a channel goes on after a full queue and an item that is too large', async (t) => {
+test('F1: a channel keeps working after a queue overflow and an oversized item, and reports the losses', async (t) => {
   const { sim, heard, losses, write } = await start(t)
   write(0, 65 * MIB)
   write(1)
@@ -95,7 +95,7 @@ test('F1: a channel goes on after a full queue and an item that is too large', a
   t.deepEqual([heard, losses], [[3], ['out overflow 2', 'out unsendable 1', 'in dropped 3']])
 })
 
-test('F1: a new incarnation gets only its own items, and is heard from its first', async (t) => {
+test('F1: a restarted receiver gets no items meant for its old process, and a restarted sender loses none', async (t) => {
   const { sim, heard, losses, write } = await start(t)
   sim.crash('there')
   write(0)
@@ -110,7 +110,7 @@ test('F1: a new incarnation gets only its own items, and is heard from its first
   t.deepEqual([heard, losses], [[1, 2], ['out gone 1']])
 })
 
-test('F1: both ends learn of the items that the drain cuts off', async (t) => {
+test('F1: both ends emit channel:lost for the items still unsent when the drain timeout ends', async (t) => {
   const { sim, heard, losses, write } = await start(t)
   sim.setFaults({ delayMs: [20, 20] })
   for (const number of upTo(20)) write(number, 200_000)
@@ -119,7 +119,7 @@ test('F1: both ends learn of the items that the drain cuts off', async (t) => {
   t.regex(losses.join(), new RegExp(`^out closed \\d+,in gone ${20 - heard.length}$`))
 })
 
-test('F1: a node that closes does not wait for a dead receiver', async (t) => {
+test('F1: close() does not wait to flush a channel whose receiver is dead', async (t) => {
   const { sim, losses, write } = await start(t)
   sim.crash('there')
   write(0)
