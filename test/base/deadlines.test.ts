@@ -53,7 +53,7 @@ const step = fc.oneof(
   fc.record({ action: fc.constant('due' as const), name: fc.constant(0), at: fc.nat(50) }),
 )
 
-test('a queue of deadlines does what a searched list does', (t) => {
+test('DeadlineQueue matches a simple reference model under random set, remove and due calls', (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const queue = new DeadlineQueue<Item>()
@@ -85,7 +85,7 @@ test('a queue of deadlines does what a searched list does', (t) => {
   )
 })
 
-test('what is due comes out by time, each once', (t) => {
+test('DeadlineQueue returns each due entry once, in deadline order', (t) => {
   const queue = new DeadlineQueue<Item>()
   for (const [name, dueAt] of [50, 10, 30, 20, 40].entries()) queue.set(new Item(name), dueAt)
   const order: number[] = []
@@ -95,7 +95,7 @@ test('what is due comes out by time, each once', (t) => {
   t.is(queue.size, 1)
 })
 
-test('an item that is set again moves, forward and back', (t) => {
+test('DeadlineQueue.set moves an existing entry to a later or an earlier deadline', (t) => {
   const queue = new DeadlineQueue<Item>()
   const items = [new Item(0), new Item(1)] as const
   queue.set(items[0], 10)
@@ -107,7 +107,7 @@ test('an item that is set again moves, forward and back', (t) => {
   t.is(queue.size, 2)
 })
 
-test('equal times leave in the order in which they came', (t) => {
+test('DeadlineQueue returns entries with equal deadlines in insertion order', (t) => {
   const queue = new DeadlineQueue<Item>()
   for (let name = 0; name < 6; name += 1) queue.set(new Item(name), name % 2)
   const names: number[] = []
@@ -115,19 +115,19 @@ test('equal times leave in the order in which they came', (t) => {
   t.deepEqual(names, [0, 2, 4, 1, 3, 5])
 })
 
-test('an empty queue waits for nothing, and to remove what does not wait changes nothing', (t) => {
+test('an empty DeadlineQueue has no next deadline, and ignores the removal of an unknown entry', (t) => {
   const queue = new DeadlineQueue<Item>()
   queue.remove(new Item(0))
   t.is(queue.next, Number.POSITIVE_INFINITY)
   t.is(queue.due(Number.POSITIVE_INFINITY), undefined)
 })
 
-test('a deadline that is no number is a mistake of our own', (t) => {
+test('DeadlineQueue.set throws an assertion error if the deadline is NaN', (t) => {
   const queue = new DeadlineQueue<Item>()
   t.throws(() => queue.set(new Item(0), Number.NaN), { message: /a deadline is a number/ })
 })
 
-test('thousands that come in rising order and leave in any other are found again', (t) => {
+test('DeadlineQueue stays consistent through 20,000 mostly ascending inserts and random removals', (t) => {
   const deadlines = new DeadlineQueue<Item>()
   const random = seededRandom(3)
   const waiting: Item[] = []

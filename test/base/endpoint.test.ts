@@ -31,7 +31,7 @@ const GOOD: readonly (readonly [string, string, string])[] = [
 ]
 
 for (const [text, dial, bind] of GOOD) {
-  test(`${text} is dialled as ${dial} and bound as ${bind}`, (t) => {
+  test(`the address ${text} is dialed as ${dial} and bound as ${bind}`, (t) => {
     const result = parseAddress(text)
     if (!result.ok) return t.fail(result.message)
     t.is(dialEndpoint(result.address), dial)
@@ -79,7 +79,7 @@ const BAD: readonly (readonly [unknown, string])[] = [
 ]
 
 for (const [value, complaint] of BAD) {
-  test(`${JSON.stringify(value)?.slice(0, 40)} cannot be dialled`, (t) => {
+  test(`parseAddress rejects ${JSON.stringify(value)?.slice(0, 40)} with an explanation`, (t) => {
     const result = parseAddress(value)
     if (result.ok) return t.fail(`accepted as ${dialEndpoint(result.address)}`)
     t.true(result.message.includes(complaint), result.message)
@@ -98,14 +98,14 @@ const BINDABLE: readonly (readonly [string, string])[] = [
 ]
 
 for (const [text, endpoint] of BINDABLE) {
-  test(`${text} can be listened on as ${endpoint}`, (t) => {
+  test(`parseBindAddress accepts ${text}, which is bound as ${endpoint}`, (t) => {
     const result = parseBindAddress(text)
     if (!result.ok) return t.fail(result.message)
     t.is(bindEndpoint(result.address), endpoint)
   })
 }
 
-test('a host and a port that stand apart are joined, IPv6 with and without brackets', (t) => {
+test('joinHostAndPort accepts IPv4, host names, and IPv6 with or without brackets', (t) => {
   for (const [host, endpoint] of [
     ['10.0.0.7', 'tcp://10.0.0.7:7001'],
     ['alpha', 'tcp://alpha:7001'],
@@ -118,6 +118,6 @@ test('a host and a port that stand apart are joined, IPv6 with and without brack
 })
 
 // A pattern that backtracks in cubic time would need days for this.
-test('a long run of colons is refused', (t) => {
+test('parseAddress rejects 100,000 colons without catastrophic backtracking', (t) => {
   t.regex(parseAddress(`${':'.repeat(100_000)}x`).message, /^expected "host:port"/)
 })

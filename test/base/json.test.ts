@@ -16,12 +16,12 @@ for (const [text, expected] of [
   ['{\n  // note\n}', 'line 2, column 3: invalid comment token, found "// note"'],
   ['{"a": [1, 2]', 'line 1, column 13: expected close brace, found the end of the file'],
 ] as const) {
-  test(`${JSON.stringify(text)} is wrong at ${expected}`, (t) => {
+  test(`strict readJson rejects ${JSON.stringify(text)} at ${expected}`, (t) => {
     t.is(jsonFault(text), expected)
   })
 }
 
-test('a text with one character changed has a fault when JSON.parse refuses it', (t) => {
+test('strict readJson rejects each single-character mutation that JSON.parse rejects', (t) => {
   const text = '{"a": [1, -2.5e3, "x\\n\\u00e9"], "b": {"c": null, "d": true}}'
   let refused = 0
   for (let at = 0; at < text.length; at += 1) {
@@ -38,7 +38,7 @@ test('a text with one character changed has a fault when JSON.parse refuses it',
   t.true(refused > 300)
 })
 
-test('JSON with a comment, a trailing comma and an id of 64 bits keeps all its values', (t) => {
+test('lenient readJson accepts comments and trailing commas, and keeps 64-bit integers exact', (t) => {
   const property = fc.property(fc.json(), fc.bigInt(2n ** 53n, 2n ** 64n - 1n), (json, id) => {
     fc.pre(!/\d{16}/.test(json))
     const value = [JSON.parse(json), id]
@@ -48,7 +48,7 @@ test('JSON with a comment, a trailing comma and an id of 64 bits keeps all its v
   t.is(jsonFault('['.repeat(100_000)), 'it is nested too deeply')
 })
 
-test('a repeated key is found with its line, whatever the values and comments contain', (t) => {
+test('findRepeatedKey reports a duplicate key with its line, ignoring nested values and comments', (t) => {
   const property = fc.property(fc.json(), (value) => {
     const start = `{"a": ${value}, /* "a": { */ "b": [{"a": ${JSON.stringify(value)}}], // "a":\n`
     t.is(findRepeatedKey(`${start}"c": 1}`), undefined)

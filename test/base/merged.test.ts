@@ -3,7 +3,7 @@
 import test from 'ava'
 import { merged } from '../../src/base/merged.ts'
 
-test('later keys win, and a key "__proto__" stays data', (t) => {
+test('merged lets later keys win, and treats a "__proto__" key as ordinary data', (t) => {
   const given = JSON.parse('{"a": 1, "b": 2, "__proto__": {"isInner": true}}')
   const made = merged(given, { b: 3 })
   t.deepEqual(Object.entries(made), Object.entries({ ...given, b: 3 }))

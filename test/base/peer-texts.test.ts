@@ -7,7 +7,7 @@ import { type ErrorCode, ZmqnetError } from '../../src/errors.ts'
 
 const failed = (code: ErrorCode, reason: string) => cannot('call "x" on "a"', reason, { code })
 
-test('a received error is split after the action, whatever its verb and reason contain', (t) => {
+test('parseRemoteError splits a message into action and reason, even if they contain quotes and colons', (t) => {
   const action = 'call "a": "b" on "c"'
   const message = `Cannot ${action} on "bravo": its handler failed: "d": e\nf`
   const error = texts.parseRemoteError(new ZmqnetError({ code: 'HANDLER_FAILED', message }), action)
@@ -16,7 +16,7 @@ test('a received error is split after the action, whatever its verb and reason c
   t.deepEqual(wordingOf(other), { reason: message })
 })
 
-test('a node lacks a built-in verb only when its refusal names exactly that verb', (t) => {
+test('lacksVerb is true only for an UNKNOWN_VERB or NOT_ALLOWED error about exactly that verb', (t) => {
   const lacks = (code: ErrorCode, reason: string) => texts.lacksVerb(failed(code, reason), 'zmqnet.stream')
   t.true(lacks('UNKNOWN_VERB', 'No handler for "zmqnet.stream"'))
   t.true(lacks('NOT_ALLOWED', '"tool" may not use "zmqnet.stream"; to permit it, invite it again'))
@@ -24,7 +24,7 @@ test('a node lacks a built-in verb only when its refusal names exactly that verb
   t.false(lacks('HANDLER_FAILED', 'No handler for "zmqnet.stream"'))
 })
 
-test('a verb streams only when the node says so about this verb', (t) => {
+test('saysToStream matches only the exact "read it with stream()" error of the given verb', (t) => {
   const sentence = '"a": b" streams; read it with stream()'
   const says = (code: ErrorCode, reason: string) => texts.saysToStream(failed(code, reason), 'a": b')
   t.true(says('INVALID_BODY', sentence))
@@ -33,18 +33,18 @@ test('a verb streams only when the node says so about this verb', (t) => {
   t.false(says('INVALID_BODY', '"a": b" streams too much'))
 })
 
-test('the limit of work is found only in a refusal that consists of it', (t) => {
+test('workLimitOf finds the maxWork text in the reason of an OVERLOADED error, but not in its action', (t) => {
   const limit = 'Its unfinished work has 9 bytes, and "maxWork" (--max-work) allows 8'
   t.is(texts.workLimitOf(failed('OVERLOADED', limit)), limit)
   t.is(texts.workLimitOf(cannot(`call "${limit}"`, 'it is busy', { code: 'OVERLOADED' })), undefined)
 })
 
-test('an overdue handler is no failure, whatever the name of its verb', (t) => {
+test('saysHandlerFailed does not match an overdue-handler warning whose verb contains "failed"', (t) => {
   t.true(texts.saysHandlerFailed('the handler of "a" failed on a call from bravo: Error: "no"'))
   t.false(texts.saysHandlerFailed('the handler of "a" failed" still runs 5 s after bravo gave up'))
 })
 
-test('the reason of a problem is all of its text up to the first colon, if that is a known reason', (t) => {
+test('reasonOfProblem returns the text before the first colon, but only if that is a known reason', (t) => {
   t.is(texts.reasonOfProblem('no such host'), 'no such host')
   t.is(texts.reasonOfProblem('network: This is "a": refused'), 'network')
   for (const text of [undefined, '', 'refused by a proxy', 'Cannot connect: refused', 'constructor'])

@@ -5,7 +5,7 @@ import { Quota } from '../../src/base/quota.ts'
 
 const LIMITS = { maxItems: 3, maxBytes: 100, largeFromBytes: 50, maxLargeBytes: 200 }
 
-test('small and large items have a limit in bytes each, and one in number together', (t) => {
+test('Quota has separate byte limits for small and large items, and one shared item limit', (t) => {
   const quota = new Quota(LIMITS)
   quota.add(40)
   quota.add(150)
@@ -19,7 +19,7 @@ test('small and large items have a limit in bytes each, and one in number togeth
   t.true(quota.hasCapacity(200))
 })
 
-test('how full it is depends on what is to be added', (t) => {
+test('Quota.fullnessFor reports the small or the large byte limit, depending on the item size', (t) => {
   const quota = new Quota(LIMITS)
   quota.add(40)
   quota.add(150)
@@ -27,6 +27,6 @@ test('how full it is depends on what is to be added', (t) => {
   t.deepEqual(quota.fullnessFor(60), { items: 2, maxItems: 3, bytes: 150, maxBytes: 200 })
 })
 
-test('removing more than was added is a mistake of ours', (t) => {
+test('Quota.remove throws if more is removed than was added', (t) => {
   t.throws(() => new Quota(LIMITS).remove(1))
 })

@@ -29,7 +29,7 @@ function twin(seed: bigint, count: number): number[] {
   return Array.from({ length: count }, () => Number(next()) / 2 ** 32)
 }
 
-test('a seed gives the sequence that the reference gives', (t) => {
+test('seededRandom produces the same sequence as a reference implementation of sfc32', (t) => {
   for (const seed of [0, 1, 42, 2 ** 31, 2 ** 32 + 5, Number.MAX_SAFE_INTEGER]) {
     const random = seededRandom(seed)
     const values = Array.from({ length: 500 }, () => random.next())
@@ -37,7 +37,7 @@ test('a seed gives the sequence that the reference gives', (t) => {
   }
 })
 
-test('the first values of seed 1 stay what they are, so that old failures can be replayed', (t) => {
+test('the first values of seededRandom(1) never change, so that old failures can be replayed', (t) => {
   const random = seededRandom(1)
   t.deepEqual(
     Array.from({ length: 5 }, () => random.below(1_000_000)),
@@ -45,7 +45,7 @@ test('the first values of seed 1 stay what they are, so that old failures can be
   )
 })
 
-test('values are spread evenly, and neighbours do not follow each other', (t) => {
+test('seededRandom values are uniformly distributed, and consecutive values are uncorrelated', (t) => {
   const random = seededRandom(99)
   const buckets: number[] = Array(10).fill(0)
   let sum = 0
@@ -67,7 +67,7 @@ test('values are spread evenly, and neighbours do not follow each other', (t) =>
   t.true(Math.abs(products / count) < 0.0014)
 })
 
-test('below gives every integer under its bound and none above', (t) => {
+test('random.below(n) returns every integer from 0 to n - 1, and no other', (t) => {
   const random = seededRandom(5)
   const seen = new Set(Array.from({ length: 500 }, () => random.below(7)))
   t.deepEqual([...seen].sort(), [0, 1, 2, 3, 4, 5, 6])
@@ -75,7 +75,7 @@ test('below gives every integer under its bound and none above', (t) => {
   t.true(Array.from({ length: 1000 }, () => random.below(2 ** 32)).some((value) => value > 2 ** 31))
 })
 
-test('seeds that differ in one bit, also in the upper half, give other sequences', (t) => {
+test('seededRandom gives different values for seeds that differ in one bit, also above bit 32', (t) => {
   const first = (seed: number): number => seededRandom(seed).next()
   const values = [0, 1, 2, 2 ** 31, 2 ** 32, 2 ** 40].map(first)
   t.is(new Set(values).size, values.length)

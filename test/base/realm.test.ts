@@ -10,7 +10,7 @@ for (const [realm, make] of [
   ['this', runInThisContext],
   ['another', runInNewContext],
 ]) {
-  test(`errors, bytes, maps and plain objects of ${realm} realm are told from their look-alikes`, (t) => {
+  test(`isError, isBytes, isPlain and isInstance classify values from ${realm} realm correctly`, (t) => {
     const values = make(`({
       error: new (class extends TypeError {})('x'), bytes: new Uint8Array(1), map: new Map(), plain: { message: 'x' },
       words: new Uint16Array(1), view: new DataView(new ArrayBuffer(1)), list: [], date: new Date(5),

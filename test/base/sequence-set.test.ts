@@ -20,7 +20,7 @@ function rangesOf(seen: ReadonlySet<number>): { first: number; last: number }[] 
   return ranges
 }
 
-test('while its holes are few, it does what a plain set does', (t) => {
+test('SequenceSet behaves like a plain Set while few sequence numbers are missing', (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
       const set = new SequenceSet()
@@ -36,7 +36,7 @@ test('while its holes are few, it does what a plain set does', (t) => {
   )
 })
 
-test('of many ranges, the youngest are told, ascending', (t) => {
+test('SequenceSet.report returns only the newest ranges up to its limit, in ascending order', (t) => {
   const set = new SequenceSet()
   for (const sequence of [1, 3, 5, 7, 9]) set.add(sequence)
   t.deepEqual(set.report(2).ranges, [
@@ -45,7 +45,7 @@ test('of many ranges, the youngest are told, ascending', (t) => {
   ])
 })
 
-test('a jump far ahead keeps the youngest holes; the older numbers count as seen, but are not told', (t) => {
+test('after a large jump, SequenceSet treats numbers beyond MAX_HOLES as seen, but does not report them', (t) => {
   const set = new SequenceSet()
   set.add(1)
   set.add(1_000_000_000)
@@ -57,7 +57,7 @@ test('a jump far ahead keeps the youngest holes; the older numbers count as seen
   t.deepEqual(first, { first: 999_999_999, last: 1_000_000_000 })
 })
 
-test('holes never outgrow their bound', (t) => {
+test('SequenceSet tracks at most MAX_HOLES missing numbers', (t) => {
   const set = new SequenceSet()
   for (let sequence = 2; sequence < 10_000; sequence += 2) set.add(sequence)
   const missing = Array.from({ length: 9_998 }, (_, index) => index + 1).filter((each) => !set.has(each))
@@ -66,7 +66,7 @@ test('holes never outgrow their bound', (t) => {
   t.true(set.add(9_997))
 })
 
-test('O10: a hole that was closed for want of room is told in no range', (t) => {
+test('O10: SequenceSet does not report a missing number as received after dropping it at MAX_HOLES', (t) => {
   const set = new SequenceSet()
   for (let sequence = 2; sequence <= 2 * (MAX_HOLES + 2); sequence += 2) set.add(sequence)
   t.true(set.has(1), 'it counts as seen')
@@ -77,7 +77,7 @@ test('O10: a hole that was closed for want of room is told in no range', (t) => 
   t.deepEqual(first, { first: 4, last: 4 })
 })
 
-test('a report says which numbers were added, and from where on it is complete', (t) => {
+test('a SequenceSet report lists the added numbers, and mayHave assumes all numbers before its start', (t) => {
   const set = new SequenceSet()
   for (const sequence of [2, 3, 5, 7]) set.add(sequence)
   const whole = set.report(4)

@@ -20,13 +20,13 @@ for (const [word, meant] of [
   ['prot', 'port'],
   ['Brovo', 'bravo'],
 ] as const) {
-  test(`"${word}" may mean "${meant}"`, (t) => {
+  test(`misspelt suggests "${meant}" for "${word}"`, (t) => {
     t.is(misspelt(word, KNOWN), meant)
   })
 }
 
 for (const word of ['name', 'port', 'region', 'zone', 'addr', '', 'p', 'anem', 'names2']) {
-  test(`"${word}" gets no hint`, (t) => {
+  test(`misspelt suggests nothing for "${word}"`, (t) => {
     t.is(misspelt(word, KNOWN), undefined)
   })
 }

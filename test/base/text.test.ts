@@ -6,7 +6,7 @@ import { readTime } from '../../src/base/text.ts'
 
 const ZONES = Object.entries({ Z: 0, z: 0, UTC: 0, utc: 0, '+02': 120, '+0545': 345, '-03:30': -210 })
 
-test('each spelling of a time gives that time, but none without its zone', (t) => {
+test('readTime parses each ISO 8601 variant with a time zone, and rejects it without one', (t) => {
   const spelling = fc.record({
     minute: fc.integer({ min: 0, max: 100_000_000 }),
     middle: fc.constantFrom('T', 't', ' '),
@@ -22,13 +22,13 @@ test('each spelling of a time gives that time, but none without its zone', (t) =
   t.notThrows(() => fc.assert(property, { seed: 1, numRuns: 500 }))
 })
 
-test('impossible times and unclear zones are refused', (t) => {
+test('readTime rejects impossible dates and ambiguous time zones', (t) => {
   for (const end of ['02-30 12:00Z', '13-01 12:00Z', '05-04 25:00Z', '05-04 12:00+0260', '05-04 12:00 BST'])
     t.is(readTime(`2031-${end}`), undefined, end)
   t.is(readTime('2031-05-04T12:00 02:00'), undefined)
 })
 
-test('readTime takes a time as HTTP, JavaScript, Go and Java write it', (t) => {
+test('readTime parses the date formats of HTTP, JavaScript, Go and Java', (t) => {
   for (const text of [
     'Sun, 04 May 2031 10:00:00 GMT',
     '4 May 2031 12:00 +0200',

@@ -3,7 +3,7 @@
 import test from 'ava'
 import { TimeBudget } from '../../src/base/time-budget.ts'
 
-test('a time budget is over at its deadline, and no wait or queue moves a fixed one', (t) => {
+test('a fixed TimeBudget expires at its deadline, regardless of waits and renew()', (t) => {
   const time = new TimeBudget(1000)
   time.beginWait(100)
   time.endWait(600)
@@ -11,7 +11,7 @@ test('a time budget is over at its deadline, and no wait or queue moves a fixed 
   t.deepEqual([time.leftMs(900), time.isOver(999), time.isOver(1000)], [100, false, true])
 })
 
-test('the waits for a receiver move the deadline, together by at most the allowed time', (t) => {
+test('waits for a receiver extend the deadline of a TimeBudget, in total by at most the allowed wait', (t) => {
   const time = new TimeBudget(1000)
   time.allowWait(500, 9000)
   time.beginWait(0)
@@ -23,7 +23,7 @@ test('the waits for a receiver move the deadline, together by at most the allowe
   t.like(time, { deadlineAt: 1500, waitLeftMs: 0 })
 })
 
-test('no wait for a receiver passes the limit of a time budget', (t) => {
+test('a wait for a receiver never extends a TimeBudget beyond its hard limit', (t) => {
   const time = new TimeBudget(1000)
   time.allowWait(5000, 1200)
   time.beginWait(0)
@@ -32,7 +32,7 @@ test('no wait for a receiver passes the limit of a time budget', (t) => {
   t.is(time.deadlineAt, 1200)
 })
 
-test('a renewal gives the whole time again, keeps the allowed wait, and never shortens', (t) => {
+test('TimeBudget.renew restarts the full duration, keeps the allowed wait, and never shortens the deadline', (t) => {
   const time = new TimeBudget(1000, 1000)
   time.allowWait(500, 1500)
   time.renew(800)

@@ -5,7 +5,7 @@ import test from 'ava'
 import { amended, builtInCallOf, cannot, reword, wordingOf } from '../../src/base/wording.ts'
 import { ZmqnetError } from '../../src/errors.ts'
 
-test('the parts of an error do not show in its keys, its JSON or its inspection', (t) => {
+test('the action and reason fields of an error are hidden from its keys, JSON.stringify and inspect', (t) => {
   const error = cannot('call "a": "b"', 'no: "c"', { code: 'TIMEOUT' })
   const plain = new ZmqnetError({ code: 'TIMEOUT', message: 'Cannot call "a": "b": no: "c"' })
   plain.stack = error.stack
@@ -15,12 +15,12 @@ test('the parts of an error do not show in its keys, its JSON or its inspection'
   t.is(inspect(error), inspect(plain))
 })
 
-test('an error without a code is a wrong argument that no retry can cure', (t) => {
+test('cannot() creates a non-retryable INVALID_ARGUMENT error unless it is given a code', (t) => {
   t.like(cannot('put', 'no key'), { code: 'INVALID_ARGUMENT', safeToRetry: false })
   t.like(cannot('put', 'no room', { code: 'QUEUE_FULL' }), { code: 'QUEUE_FULL', safeToRetry: true })
 })
 
-test('an amended error keeps its parts, and a replaced message discards them', (t) => {
+test('amended() keeps the action and reason of an error, and overwriting its message discards them', (t) => {
   const first = cannot('call "zmqnet.echo" on "a"', 'late', { code: 'NOT_SENT', peer: 'a' })
   const error = amended(first, '; twice', { outcome: 'unknown' })
   t.like(builtInCallOf(error), { verb: 'zmqnet.echo', peer: 'a' })
