@@ -30,26 +30,32 @@ function* filesOf(text: string) {
   }
 }
 
-test.serial('a peers file gives the result of the clean one, however it was saved', (t) => {
-  const peer = '{ "name": "Alpha", "host": "a.example.", "port": "7001", "pid": 1234567890123456789, }'
-  const peers = [
-    { name: 'alpha', address: 'tcp://a.example:7001', host: 'a.example', pid: '1234567890123456789' },
-  ]
-  for (const path of filesOf(`// ours\r\n{ "network": "Plant", /* one */ "peers": [${peer},], }`))
-    t.deepEqual(loadPeers(undefined, { PEERS_PATH: `"${path}" ` }), { network: 'plant', peers, path })
-  const twins = ['alpha', 'Alpha'].map((name, index) => ({ name, address: `a:${index + 1}` }))
-  t.throws(() => loadPeers({ peers: twins }), { message: /"alpha", which peers\[0\] has already/ })
-})
+test.serial(
+  'loadPeers accepts UTF-16, byte order marks, comments, trailing commas and mixed-case names',
+  (t) => {
+    const peer = '{ "name": "Alpha", "host": "a.example.", "port": "7001", "pid": 1234567890123456789, }'
+    const peers = [
+      { name: 'alpha', address: 'tcp://a.example:7001', host: 'a.example', pid: '1234567890123456789' },
+    ]
+    for (const path of filesOf(`// ours\r\n{ "network": "Plant", /* one */ "peers": [${peer},], }`))
+      t.deepEqual(loadPeers(undefined, { PEERS_PATH: `"${path}" ` }), { network: 'plant', peers, path })
+    const twins = ['alpha', 'Alpha'].map((name, index) => ({ name, address: `a:${index + 1}` }))
+    t.throws(() => loadPeers({ peers: twins }), { message: /"alpha", which peers\[0\] has already/ })
+  },
+)
 
-test.serial('an invitation opens, however it was saved', (t) => {
-  const authority = Authority.create('Plant')
-  const { line } = authority.invite('Alpha', { address: 'a.example.:7001' })
-  for (const path of filesOf(`# for alpha\r\n"${line}"\r\n`))
-    for (const ZMQNET_INVITE of [path, `'${path}'`, `"${line}"`])
-      t.deepEqual(loadPeers(undefined, { ZMQNET_INVITE }).seeds, authority.seeds)
-})
+test.serial(
+  'ZMQNET_INVITE accepts a quoted line or path, and a file with comments in UTF-8 or UTF-16',
+  (t) => {
+    const authority = Authority.create('Plant')
+    const { line } = authority.invite('Alpha', { address: 'a.example.:7001' })
+    for (const path of filesOf(`# for alpha\r\n"${line}"\r\n`))
+      for (const ZMQNET_INVITE of [path, `'${path}'`, `"${line}"`])
+        t.deepEqual(loadPeers(undefined, { ZMQNET_INVITE }).seeds, authority.seeds)
+  },
+)
 
-test.serial('an address wins over a port or an IP address that contradicts it, with a warning', async (t) => {
+test.serial('the address of a peer overrides a contradicting port or ipaddr, with a warning', async (t) => {
   const { peers } = loadPeers({
     peers: [
       { name: 'a', address: '127.0.0.1:1', ipaddr: '127.0.0.2', port: 2 },
@@ -62,29 +68,32 @@ test.serial('an address wins over a port or an IP address that contradicts it, w
   t.deepEqual(fields, ['peers[0].ipaddr', 'peers[0].port'])
 })
 
-test.serial('an unknown option or event causes one warning with the likely name, and no error', async (t) => {
-  const wrong = (options: unknown) => options as never
-  for (const _ of [1, 2]) {
-    await using node = await createNode(wrong({ name: 'Alpha', bind: '127.0.0.1:0', lables: {} }))
-    await using client = await connect('ALPHA', wrong({ seeds: [node.address], timeoutMs: 1 }))
-    node.handle('work', () => 1, wrong({ concurency: 1 }))
-    node.run('task', () => {}, wrong({ copys: 1, were: {} }))
-    node.on(wrong('peer:offline'), () => {})
-    t.is(await client.call('work', 1, wrong({ nodeID: 'x' })), 1)
-    await node.send('work', 1, wrong({ to: 'Alpha', header: {} }))
-    await node.broadcast('work', 1, wrong({ untill: 1 }))
-    await node.subscribe('a', wrong({ History: 1 }))
-    await client.publish('a', 1, wrong({ expires: 1 }))
-    await node.close(wrong({ drainMs: 1 }))
-  }
-  const meant = (await newWarnings()).map((text) => /(?:mean "|are )([^"]+)/.exec(text)?.[1]).join('|')
-  t.is(
-    meant,
-    'labels|timeout|concurrency|copies, where, exclusive, ttl|where|peer:dead|to|headers|until|history|expiry|drain',
-  )
-})
+test.serial(
+  'an unknown option or event name causes one warning that suggests the right name, and no error',
+  async (t) => {
+    const wrong = (options: unknown) => options as never
+    for (const _ of [1, 2]) {
+      await using node = await createNode(wrong({ name: 'Alpha', bind: '127.0.0.1:0', lables: {} }))
+      await using client = await connect('ALPHA', wrong({ seeds: [node.address], timeoutMs: 1 }))
+      node.handle('work', () => 1, wrong({ concurency: 1 }))
+      node.run('task', () => {}, wrong({ copys: 1, were: {} }))
+      node.on(wrong('peer:offline'), () => {})
+      t.is(await client.call('work', 1, wrong({ nodeID: 'x' })), 1)
+      await node.send('work', 1, wrong({ to: 'Alpha', header: {} }))
+      await node.broadcast('work', 1, wrong({ untill: 1 }))
+      await node.subscribe('a', wrong({ History: 1 }))
+      await client.publish('a', 1, wrong({ expires: 1 }))
+      await node.close(wrong({ drainMs: 1 }))
+    }
+    const meant = (await newWarnings()).map((text) => /(?:mean "|are )([^"]+)/.exec(text)?.[1]).join('|')
+    t.is(
+      meant,
+      'labels|timeout|concurrency|copies, where, exclusive, ttl|where|peer:dead|to|headers|until|history|expiry|drain',
+    )
+  },
+)
 
-test.serial('a client with a network passes the nodes of other networks', async (t) => {
+test.serial('connect() with the option network skips seeds that belong to another network', async (t) => {
   await using one = await createNode({ name: 'one', network: 'a', seeds: [], bind: '127.0.0.1:0' })
   await using two = await createNode({ name: 'two', network: 'b', seeds: [], bind: '127.0.0.1:0' })
   await using client = await connect({ seeds: [one.address, two.address], network: 'B' })
@@ -92,7 +101,7 @@ test.serial('a client with a network passes the nodes of other networks', async 
   t.deepEqual(one.status().refused, [])
 })
 
-test.serial('no control character of a message, a verb or an error reaches the log', async (t) => {
+test.serial('control characters in a message, a verb or an error are escaped in the log', async (t) => {
   const text = 'x\u001b[2J\u009b\nforged'
   const lines: string[] = []
   const write = (line: string) => lines.push(...line.split('\n'))
@@ -108,7 +117,7 @@ test.serial('no control character of a message, a verb or an error reaches the l
   )
 })
 
-test.serial('a client finds its node behind many addresses where nobody listens', async (t) => {
+test.serial('connect() reaches a node that is listed after 64 unreachable seeds', async (t) => {
   if (skipsWithout(t, 'Unix sockets')) return
   await using node = await createNode({ name: 'last', bind: '127.0.0.1:0' })
   const empty = Array.from({ length: 64 }, (_, index) => `ipc://${join(folder, `${index}`)}`)
@@ -116,14 +125,14 @@ test.serial('a client finds its node behind many addresses where nobody listens'
   t.is((await client.status()).name, 'last')
 })
 
-test.serial('an option "jobs" that is no boolean causes a warning, and the node starts', async (t) => {
+test.serial('createNode ignores a non-boolean option "jobs" with a warning', async (t) => {
   await newWarnings()
   await using node = await createNode({ name: 'alpha', bind: '127.0.0.1:0', jobs: 4 as never })
   t.is(node.members()[0]!.announced.tasks, undefined)
   t.deepEqual(await newWarnings(), ['createNode() ignores "jobs": expected true or false, found 4'])
 })
 
-test.serial('invite() warns of a misspelt scope, and of none of its options', async (t) => {
+test.serial('invite() warns about a misspelled scope, but not about valid options', async (t) => {
   const authority = Authority.create('plant')
   const scopes = { publish: ['a'], subscribe: ['a'], read: ['a'], write: ['a'], group: ['a'], jobs: ['a'] }
   await newWarnings()

@@ -12,12 +12,12 @@ function resolveTick(t, tick) {
   return { tickMs: resolveClientSettings('alpha', { peers, tick }, {}).tickMs, warnings }
 }
 
-test.serial('the tick of a client overrides that of the peers list, without a warning', (t) => {
+test.serial('the option tick of connect() overrides the tick of the peers list, without a warning', (t) => {
   t.deepEqual(resolveTick(t, 2000), { tickMs: 2000, warnings: [] })
   t.deepEqual(resolveTick(t, undefined), { tickMs: 700, warnings: [] })
 })
 
-test.serial('a tick that a client cannot use is ignored with a warning', (t) => {
+test.serial('connect() ignores an invalid option tick with a warning', (t) => {
   for (const tick of [0, 1.5, '2s', null, 1e9, {}]) {
     const { tickMs, warnings } = resolveTick(t, tick)
     t.is(tickMs, 700)

@@ -43,13 +43,13 @@ function complaint(t: ExecutionContext, work: () => unknown): string {
   return error?.message ?? ''
 }
 
-test('a path that is given wins over PEERS_PATH', (t) => {
+test('loadPeers prefers an explicit path to PEERS_PATH', (t) => {
   const [given, env] = [namedFile(t, 'given'), namedFile(t, 'env')]
   t.is(loadPeers(given, { PEERS_PATH: env }).peers[0]?.name, 'given')
   t.is(loadPeers(undefined, { PEERS_PATH: env }).peers[0]?.name, 'env')
 })
 
-test('without a path and PEERS_PATH, peers.json in the working folder is read', (t) => {
+test('without a path or PEERS_PATH, loadPeers reads peers.json in the working directory', (t) => {
   // The tests run at the top of the project, where the example is.
   for (const env of [{}, { PEERS_PATH: '' }]) {
     t.deepEqual(
@@ -59,7 +59,7 @@ test('without a path and PEERS_PATH, peers.json in the working folder is read', 
   }
 })
 
-test('an object is taken in place of a file, and its addresses become endpoints', (t) => {
+test('loadPeers accepts an object instead of a path, and converts its addresses to tcp:// endpoints', (t) => {
   t.deepEqual(loadPeers(PEERS, { PEERS_PATH: '/nowhere' }), {
     peers: [
       { name: 'alpha', address: 'tcp://127.0.0.1:7001' },
@@ -68,12 +68,12 @@ test('an object is taken in place of a file, and its addresses become endpoints'
   })
 })
 
-test('a byte order mark in front of the JSON is tolerated', (t) => {
+test('loadPeers accepts a file that starts with a byte order mark', (t) => {
   const path = fileWith(t, `\uFEFF${JSON.stringify({ peers: [{ name: 'alpha', address: 'x:1' }] })}`)
   t.is(loadPeers(path, {}).peers.length, 1)
 })
 
-test('a missing file is named with its origin', (t) => {
+test('the error for a missing peers file names its path, and PEERS_PATH or the directory searched', (t) => {
   const missing = join(folder(t), 'none.json')
   t.is(
     complaint(t, () => loadPeers(missing, {})),
@@ -89,7 +89,7 @@ test('a missing file is named with its origin', (t) => {
   )
 })
 
-test('D4: a client with nothing but a network looks where the nodes of this machine do', (t) => {
+test('D4: a client with only the option network uses the same default local seeds as a node', (t) => {
   const before = process.cwd()
   process.chdir(folder(t))
   try {
@@ -107,7 +107,7 @@ test('D4: a client with nothing but a network looks where the nodes of this mach
   }
 })
 
-test('without a peers file, the error says what to do in a program and on the command line', (t) => {
+test('without a peers file, the CONFIG error suggests both the API options and the CLI flags', (t) => {
   const before = process.cwd()
   process.chdir(folder(t))
   try {
@@ -120,7 +120,7 @@ test('without a peers file, the error says what to do in a program and on the co
   }
 })
 
-test('a directory in place of a file is called one', (t) => {
+test('loadPeers throws CONFIG with "is a directory" if the path is a directory', (t) => {
   const path = join(folder(t), 'peers.json')
   mkdirSync(path)
   t.is(
@@ -129,7 +129,7 @@ test('a directory in place of a file is called one', (t) => {
   )
 })
 
-test('an empty file is called empty', (t) => {
+test('loadPeers throws CONFIG with "is empty" for a blank file', (t) => {
   const path = fileWith(t, ' \n')
   t.is(
     complaint(t, () => loadPeers(path, {})),
@@ -137,7 +137,7 @@ test('an empty file is called empty', (t) => {
   )
 })
 
-test('a file that is not JSON is told with line and column', (t) => {
+test('loadPeers reports a JSON syntax error with its line and column', (t) => {
   const path = fileWith(t, '{\n  "peers": [\n    {"name": "alpha";}\n  ]\n}\n')
   t.is(
     complaint(t, () => loadPeers(path, {})),
@@ -145,7 +145,7 @@ test('a file that is not JSON is told with line and column', (t) => {
   )
 })
 
-test('one fault stands on the line of the message, with its path', (t) => {
+test('loadPeers reports a single validation error on one line, with the path of the field', (t) => {
   const path = fileWith(t, '{"peers": 1}')
   t.is(
     complaint(t, () => loadPeers(path, {})),
@@ -153,7 +153,7 @@ test('one fault stands on the line of the message, with its path', (t) => {
   )
 })
 
-test('several faults are listed, one on each line', (t) => {
+test('loadPeers lists several validation errors, one per line', (t) => {
   const peers = [
     { name: 'alpha', address: 'x:1' },
     { name: 'alpha', address: 'x:1', port: 0 },
@@ -167,7 +167,7 @@ test('several faults are listed, one on each line', (t) => {
   ])
 })
 
-test('of very many faults the first twenty are listed and the rest counted', (t) => {
+test('loadPeers lists the first 20 of 100 validation errors, and counts the rest', (t) => {
   const lines = complaint(t, () => loadPeers({ peers: Array(50).fill({ name: 'a b', address: 'x' }) })).split(
     '\n',
   )
@@ -176,7 +176,7 @@ test('of very many faults the first twenty are listed and the rest counted', (t)
   t.is(lines.at(-1), '  and 80 more')
 })
 
-test('a node has defaults for everything but its name', (t) => {
+test('resolveNodeSettings fills in the default of every option that is not given', (t) => {
   t.deepEqual(resolveNodeSettings({ name: 'alpha', peers: PEERS }, { ZMQNET_STATE_DIR: '/state' }), {
     retainedPath: resolve('/state/zmqnet/nodes/alpha/retained'),
     name: 'alpha',
@@ -203,7 +203,7 @@ test('a node has defaults for everything but its name', (t) => {
   })
 })
 
-test('options win over the file, and the file over the defaults', (t) => {
+test('node options override the peers file, which overrides the defaults', (t) => {
   const peers = { ...PEERS, network: 'lab', tickMs: 100 }
   const fromFile = resolveNodeSettings({ name: 'bravo', peers, insecure: true }, {})
   t.is(fromFile.network, 'lab')
@@ -219,7 +219,7 @@ test('options win over the file, and the file over the defaults', (t) => {
   t.is(given.bind, 'tcp://127.0.0.1:0')
 })
 
-test('an unknown name lists the names that are known', (t) => {
+test('connecting to an unknown peer name throws CONFIG with the known names and a suggestion', (t) => {
   const message = 'No peer is called "brvo"; the peers are alpha, bravo; did you mean "bravo"?'
   t.is(
     complaint(t, () => resolveClientSettings('brvo', { peers: PEERS }, {})),
@@ -229,7 +229,7 @@ test('an unknown name lists the names that are known', (t) => {
   t.deepEqual(target, { name: 'bravo', addresses: ['tcp://bravo.example:7002'] })
 })
 
-test('a client with seeds needs no list', (t) => {
+test('a client with the option seeds needs no peers file', (t) => {
   const seeds = ['localhost:7001', 'b:2']
   const addresses = ['tcp://127.0.0.1:7001', 'tcp://b:2']
   const targetOf = (name?: string) => resolveClientSettings(name, { seeds }, {}).target
@@ -237,7 +237,7 @@ test('a client with seeds needs no list', (t) => {
   t.deepEqual(targetOf('bravo'), { name: 'bravo', addresses })
 })
 
-test('all faults of the options come in one message', (t) => {
+test('resolveNodeSettings reports all invalid options in one CONFIG error', (t) => {
   const options = { name: 'a/b', peers: PEERS, bind: 'nowhere', tick: 1, statusEvery: Number.NaN }
   t.deepEqual(complaint(t, () => resolveNodeSettings(options, {})).split('\n'), [
     '4 errors in the node options:',
@@ -248,7 +248,7 @@ test('all faults of the options come in one message', (t) => {
   ])
 })
 
-test('options of a wrong type are faults, not crashes', (t) => {
+test('options of the wrong type cause a CONFIG error, not a crash', (t) => {
   const options = { name: 7, peers: PEERS, tick: 'soon' } as unknown as NodeOptions
   t.regex(
     complaint(t, () => resolveNodeSettings(options, {})),
@@ -264,7 +264,7 @@ test('options of a wrong type are faults, not crashes', (t) => {
   )
 })
 
-test('without options, or with something else, the error shows an example', (t) => {
+test('if the options are missing or not an object, the CONFIG error shows an example', (t) => {
   for (const options of [undefined, null, 'alpha', ['alpha']]) {
     t.regex(
       complaint(t, () => resolveNodeSettings(options as never, {})),
@@ -281,7 +281,7 @@ test('without options, or with something else, the error shows an example', (t) 
   )
 })
 
-test('a log that cannot write, and a time that is no number, are faults', (t) => {
+test('a log option that is not a logger, or a non-numeric timeout, causes a CONFIG error', (t) => {
   const log = 'debug' as never
   const fault = 'log: expected true, or a logger such as console, found "debug"'
   t.is(
@@ -294,14 +294,14 @@ test('a log that cannot write, and a time that is no number, are faults', (t) =>
   )
 })
 
-test('a label that is not a text is a fault of the options', (t) => {
+test('a label that is not a string causes a CONFIG error', (t) => {
   const faultOf = (labels: unknown): string =>
     complaint(t, () => resolveNodeSettings({ name: 'alpha', labels } as NodeOptions, {}))
   t.is(faultOf({ zone: 'a', rack: 1 }), 'Error in the node options: labels.rack: expected a string, found 1')
   t.regex(faultOf('a'), /labels: expected strings by name, such as { zone: "a" }, found "a"$/)
 })
 
-test('what may wait for a peer is from 1 MiB to 1 GiB, for nodes and for clients', (t) => {
+test('maxPerPeer must be a whole number from 1 MiB to 1 GiB, for nodes and clients', (t) => {
   for (const maxPerPeer of [1024 * 1024 - 1, 1024 ** 3 + 1, 2_000_000.5, Number.NaN]) {
     const expected = {
       code: 'CONFIG',
@@ -317,7 +317,7 @@ test('what may wait for a peer is from 1 MiB to 1 GiB, for nodes and for clients
   t.is(resolveClientSettings('alpha', { peers: PEERS, maxPerPeer: 1024 ** 3 }, {}).maxPeerBytes, 1024 ** 3)
 })
 
-test('without an invitation, listening where other machines reach it needs a word', (t) => {
+test('without an invitation, binding to a non-loopback address requires insecure: true', (t) => {
   const binds = [
     '0.0.0.0:1',
     '*:1',
@@ -345,14 +345,14 @@ test('without an invitation, listening where other machines reach it needs a wor
   )
 })
 
-test('a list that came from a file says from which one', (t) => {
+test('the result of loadPeers includes the path of the file that it came from', (t) => {
   const path = namedFile(t, 'alpha')
   t.is(loadPeers(path, {}).path, path)
   t.is(loadPeers({ ...PEERS, path }, {}).path, path)
   t.is(loadPeers(PEERS, {}).path, undefined)
 })
 
-test('M5: a node without a name is the peer on this machine, else it is called after the machine', (t) => {
+test('M5: a node without a name takes that of the peer listed for this host, or derives one from the host name', (t) => {
   const nameOn = (host: string, peers?: LoadedPeers) =>
     resolveNodeSettings({ insecure: true, ...(peers && { peers }) }, {}, host).name
   t.is(nameOn('B.example', loadPeers(PEERS)), 'bravo')
@@ -368,7 +368,7 @@ test('M5: a node without a name is the peer on this machine, else it is called a
   )
 })
 
-test('D4: without a list and seeds, a node looks on its own machine, and only when it has a network', (t) => {
+test('D4: without peers or seeds, a node searches local ports, but only if the option network is set', (t) => {
   t.deepEqual(resolveNodeSettings({ name: 'a' }, {}).seeds, [])
   const alone = resolveNodeSettings({ name: 'a', network: 'x' }, {})
   t.deepEqual([alone.seeds?.length, alone.seeds?.[0], alone.network], [32, 'tcp://127.0.0.1:3264', 'x'])
@@ -377,13 +377,13 @@ test('D4: without a list and seeds, a node looks on its own machine, and only wh
   t.is(resolveNodeSettings({ insecure: true }, {}).bind, 'tcp://*:3264-4287')
 })
 
-test("a seed with the machine's own name is refused without being called another machine", (t) => {
+test("the error for a seed with this machine's host name suggests 127.0.0.1, and does not call it remote", (t) => {
   const text = complaint(t, () => resolveNodeSettings({ seeds: ['Laptop:1'] }, {}, 'laptop'))
   t.regex(text, /laptop:1 has the name of this machine.*write 127\.0\.0\.1/i)
   t.notRegex(text, /another machine/)
 })
 
-test('a node that nobody on the machine of its seed could reach does not start', (t) => {
+test('a seed on another machine causes a CONFIG error without an invitation or insecure: true', (t) => {
   const text = complaint(t, () => resolveNodeSettings({ seeds: ['10.0.0.5:1'] }, {}))
   t.regex(text, /seeds: 10\.0\.0\.5:1 is on another machine.*keys.*insecure/)
   t.deepEqual(resolveNodeSettings({ seeds: ['10.0.0.5:1'], insecure: true }, {}).seeds, ['tcp://10.0.0.5:1'])

@@ -22,7 +22,7 @@ const GOOD: readonly (readonly [string, number])[] = [
 ]
 
 for (const [text, ms] of GOOD) {
-  test(`"${text}" is ${ms} ms`, (t) => {
+  test(`parseDuration reads "${text}" as ${ms} ms`, (t) => {
     t.is(parseDuration(text), ms)
     t.deepEqual(readDuration(text), { ok: true, ms })
   })
@@ -53,14 +53,14 @@ const BAD: readonly unknown[] = [
 ]
 
 for (const value of BAD) {
-  test(`${JSON.stringify(value)?.slice(0, 30)} (${typeof value}) is no duration`, (t) => {
+  test(`readDuration rejects ${JSON.stringify(value)?.slice(0, 30)} (${typeof value})`, (t) => {
     const result = readDuration(value)
     t.false(result.ok)
     if (!result.ok) t.regex(result.message, /^expected a duration such as "500ms", "2s" or "1m", found /)
   })
 }
 
-test('a bare number is refused with the forms that it may have meant', (t) => {
+test('readDuration rejects a number without a unit, and suggests "500ms" or "500s"', (t) => {
   for (const value of ['500', 500]) {
     const result = readDuration(value)
     t.false(result.ok)
@@ -99,12 +99,12 @@ const WRITTEN: readonly (readonly [number, string])[] = [
 ]
 
 for (const [ms, text] of WRITTEN) {
-  test(`${ms} ms is written ${text}`, (t) => {
+  test(`formatDuration formats ${ms} ms as ${text}`, (t) => {
     t.is(formatDuration(ms), text)
   })
 }
 
-test('what is written reads as the same duration within a twentieth', (t) => {
+test('formatDuration and parseDuration round-trip any duration within 5%', (t) => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 1e12 }), (ms) => {
       const again = parseDuration(formatDuration(ms))

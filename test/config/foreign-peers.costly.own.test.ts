@@ -37,48 +37,60 @@ async function resolveCommand(line: string, env = {}) {
 }
 
 for (const line of ['serve --network farm', 'handle same --network farm -- node']) {
-  test.serial(`D7: "${line}" searches beside a foreign file, and still dials its nodes`, async (t) => {
-    enterProject(t)
-    const settings = await resolveCommand(line)
-    const { seeds } = resolveNodeSettings({ network: 'farm' }, {})
-    t.like(settings, { isOnOneMachine: true, seeds, peers: PEERS })
-    t.regex(settings.foreignPeersHint, /peers.json" \(from the working directory\).* looks for "farm"/)
-  })
+  test.serial(
+    `D7: "${line}" searches local ports despite another network's peers.json, and keeps its peers`,
+    async (t) => {
+      enterProject(t)
+      const settings = await resolveCommand(line)
+      const { seeds } = resolveNodeSettings({ network: 'farm' }, {})
+      t.like(settings, { isOnOneMachine: true, seeds, peers: PEERS })
+      t.regex(settings.foreignPeersHint, /peers.json" \(from the working directory\).* looks for "farm"/)
+    },
+  )
 
-  test.serial(`D7: "${line}" does not search with PEERS_PATH, and names the variable`, async (t) => {
-    enterProject(t)
-    const { seeds, foreignPeersHint } = await resolveCommand(line, ENV)
-    t.deepEqual(seeds, [])
-    t.regex(foreignPeersHint, NAMES_VARIABLE)
-  })
+  test.serial(
+    `D7: "${line}" skips the local search if PEERS_PATH is set, and its hint names the variable`,
+    async (t) => {
+      enterProject(t)
+      const { seeds, foreignPeersHint } = await resolveCommand(line, ENV)
+      t.deepEqual(seeds, [])
+      t.regex(foreignPeersHint, NAMES_VARIABLE)
+    },
+  )
 }
 
-test.serial('D7: a passed file, a file of the wanted network and own seeds give no hint', async (t) => {
-  enterProject(t, { network: 'farm', peers: PEERS })
-  for (const flags of [
-    '--network x -p peers.json',
-    '--network Farm',
-    '-n w',
-    '--network x --seed 127.0.0.1:1',
-  ])
-    for (const env of [{}, ENV])
-      t.like(await resolveCommand(`serve ${flags}`, env), {
-        isOnOneMachine: false,
-        foreignPeersHint: undefined,
-      })
-})
-
-test.serial('D7: a node stays with a foreign file that lists it or has seeds', async (t) => {
-  for (const file of [{ peers: PEERS }, { seeds: [PEERS[0].address] }]) {
-    enterProject(t, file)
-    const { seeds, foreignPeersHint } = await resolveCommand('serve -n alpha --network farm')
-    t.deepEqual(seeds, file.seeds ?? [])
-    t.regex(foreignPeersHint, /turns off the search for "farm"/)
-  }
-})
+test.serial(
+  'D7: there is no wrong-network hint with -p, --seed, a matching network or no --network',
+  async (t) => {
+    enterProject(t, { network: 'farm', peers: PEERS })
+    for (const flags of [
+      '--network x -p peers.json',
+      '--network Farm',
+      '-n w',
+      '--network x --seed 127.0.0.1:1',
+    ])
+      for (const env of [{}, ENV])
+        t.like(await resolveCommand(`serve ${flags}`, env), {
+          isOnOneMachine: false,
+          foreignPeersHint: undefined,
+        })
+  },
+)
 
 test.serial(
-  'D7: an unlisted node warns of PEERS_PATH in its log, or else once for the process',
+  "D7: a node skips the local search if another network's peers.json lists it or has seeds",
+  async (t) => {
+    for (const file of [{ peers: PEERS }, { seeds: [PEERS[0].address] }]) {
+      enterProject(t, file)
+      const { seeds, foreignPeersHint } = await resolveCommand('serve -n alpha --network farm')
+      t.deepEqual(seeds, file.seeds ?? [])
+      t.regex(foreignPeersHint, /turns off the search for "farm"/)
+    }
+  },
+)
+
+test.serial(
+  'D7: a node that is missing from the PEERS_PATH file warns in its log, or else once per process',
   async (t) => {
     const warnings = enterProject(t, { peers: [{ name: 'alpha', address: local((await freePorts(1))[0]) }] })
     Object.assign(process.env, ENV)
@@ -97,16 +109,19 @@ test.serial(
   },
 )
 
-test.serial('D7: a client searches for a node that a foreign file lacks, or names PEERS_PATH', (t) => {
-  const warnings = enterProject(t)
-  t.true(resolveClientSettings('worker', { network: 'farm' }, {}).isOnOneMachine)
-  t.deepEqual(resolveClientSettings('alpha', { network: 'farm' }, ENV).target.addresses, [PEERS[0].address])
-  t.deepEqual(warnings, [])
-  t.throws(() => resolveClientSettings(undefined, { network: 'farm' }, ENV), { code: 'CONFIG' })
-  t.regex(warnings[0], NAMES_VARIABLE)
-})
+test.serial(
+  "D7: a client searches locally for a node missing from another network's peers.json, or warns of PEERS_PATH",
+  (t) => {
+    const warnings = enterProject(t)
+    t.true(resolveClientSettings('worker', { network: 'farm' }, {}).isOnOneMachine)
+    t.deepEqual(resolveClientSettings('alpha', { network: 'farm' }, ENV).target.addresses, [PEERS[0].address])
+    t.deepEqual(warnings, [])
+    t.throws(() => resolveClientSettings(undefined, { network: 'farm' }, ENV), { code: 'CONFIG' })
+    t.regex(warnings[0], NAMES_VARIABLE)
+  },
+)
 
-test.serial('D7: a command that connects warns once of a foreign file in PEERS_PATH', async (t) => {
+test.serial('D7: zmqnet send warns once if PEERS_PATH names the peers file of another network', async (t) => {
   enterProject(t)
   const library = { ...libraryOf({ message: async () => messageResult() }), loadPeers }
   const send = (...flags) => runFake(['send', '--network', 'farm', 'x', ...flags], { env: ENV, library })

@@ -17,7 +17,7 @@ function addressesOf(...peers: readonly unknown[]): readonly string[] | readonly
 
 const ALPHA = { name: 'alpha', address: '127.0.0.1:7001' }
 
-test('the shape with info and replicas is read', (t) => {
+test('parsePeersFile reads the format with "info" and "replicas"', (t) => {
   const replica = (pid: number, name: string, port: number) => {
     return { pid, name, address: `10.0.0.${pid}:${port}`, host: `host-${pid}`, ipaddr: `10.0.0.${pid}`, port }
   }
@@ -37,7 +37,7 @@ test('the shape with info and replicas is read', (t) => {
   })
 })
 
-test('the shape with tick, log_level and peers is read', (t) => {
+test('parsePeersFile reads the format with "tick", "log_level" and "peers"', (t) => {
   const json = {
     tick: '750ms',
     log_level: 3,
@@ -60,25 +60,33 @@ test('the shape with tick, log_level and peers is read', (t) => {
 })
 
 for (const [what, peer, expected] of [
-  ['address wins', { name: 'a', address: 'x:1', ipaddr: '10.0.0.1', host: 'h', port: 2 }, 'tcp://x:1'],
-  ['an address without a port takes it from port', { name: 'a', address: 'x', port: 2 }, 'tcp://x:2'],
+  [
+    '"address" overrides the other fields',
+    { name: 'a', address: 'x:1', ipaddr: '10.0.0.1', host: 'h', port: 2 },
+    'tcp://x:1',
+  ],
+  ['an address without a port takes it from "port"', { name: 'a', address: 'x', port: 2 }, 'tcp://x:2'],
   ['an endpoint is taken as it is', { name: 'a', address: 'ipc:///run/a' }, 'ipc:///run/a'],
   ['ipaddr and port', { name: 'a', ipaddr: '10.0.0.1', host: 'h', port: 2 }, 'tcp://10.0.0.1:2'],
   ['ip_address and port', { name: 'a', ip_address: '10.0.0.1', host: 'h', port: 2 }, 'tcp://10.0.0.1:2'],
   ['an IPv6 address needs no brackets beside a port', { name: 'a', ipaddr: '::1', port: 2 }, 'tcp://[::1]:2'],
   ['host and port', { name: 'a', host: 'h', port: 2 }, 'tcp://h:2'],
-  ['empty texts count as absent', { name: 'a', address: '', ipaddr: '', host: 'h', port: 2 }, 'tcp://h:2'],
+  ['empty strings count as absent', { name: 'a', address: '', ipaddr: '', host: 'h', port: 2 }, 'tcp://h:2'],
 ] as const) {
-  test(`where to dial: ${what}`, (t) => {
+  test(`parsePeersFile derives the address of a peer: ${what}`, (t) => {
     t.deepEqual(addressesOf(peer), [expected])
   })
 }
 
 /** For each mistake: the whole file, and all faults that are to be reported. */
 const MISTAKES: readonly (readonly [string, unknown, readonly string[]])[] = [
-  ['no object', [], [': expected an object with a list "replicas" or "peers", found an empty list']],
+  [
+    'a file that is not an object',
+    [],
+    [': expected an object with a list "replicas" or "peers", found an empty list'],
+  ],
   ['null', null, [': expected an object with a list "replicas" or "peers", found null']],
-  ['no list', {}, [': expected a list "replicas" or "peers", or "seeds", found nothing']],
+  ['no peer list', {}, [': expected a list "replicas" or "peers", or "seeds", found nothing']],
   [
     'a list that is an object',
     { peers: {} },
@@ -154,7 +162,7 @@ const MISTAKES: readonly (readonly [string, unknown, readonly string[]])[] = [
     ['peers[0].port: expected a port from 1 to 65535, found nothing'],
   ],
   [
-    'nowhere to dial',
+    'a peer without an address',
     { peers: [{ name: 'a', port: 1 }] },
     ['peers[0].address: expected "host:port" (or "ipaddr" and "port", or "host" and "port"), found nothing'],
   ],
@@ -169,7 +177,7 @@ const MISTAKES: readonly (readonly [string, unknown, readonly string[]])[] = [
     ['peers[0].ipaddr: expected an address that peers can dial, not a wildcard, found "0.0.0.0:1"'],
   ],
   [
-    'an address that is no text',
+    'an address that is not a string',
     {
       peers: [
         { name: 'a', address: 7001 },
@@ -227,7 +235,7 @@ const MISTAKES: readonly (readonly [string, unknown, readonly string[]])[] = [
     ],
   ],
   [
-    'many faults at once',
+    'many errors at once',
     {
       tick: 'x',
       log_level: 9,
@@ -251,7 +259,7 @@ const MISTAKES: readonly (readonly [string, unknown, readonly string[]])[] = [
 ]
 
 for (const [what, json, expected] of MISTAKES) {
-  test(`a mistake is reported with its path: ${what}`, (t) => {
+  test(`parsePeersFile reports the field path and the error for: ${what}`, (t) => {
     t.deepEqual(faultsOf(parsePeersFile(json)), expected)
   })
 }
@@ -263,13 +271,13 @@ for (const [given, level] of [
   ['debug', 3],
   [0, 0],
 ] as const) {
-  test(`log_level ${JSON.stringify(given)} is ${level}`, (t) => {
+  test(`parsePeersFile reads log_level ${JSON.stringify(given)} as level ${level}`, (t) => {
     const result = parsePeersFile({ log_level: given, peers: [ALPHA] })
     t.is(result.ok ? result.config.logLevel : undefined, level)
   })
 }
 
-test('fields that nobody knows are left alone', (t) => {
+test('parsePeersFile ignores unknown fields', (t) => {
   const json = { $schema: 'x', version: 2, replicas: [{ ...ALPHA, region: 'eu', weight: 3 }], peer: 1 }
   t.deepEqual(parsePeersFile(json), {
     ok: true,
@@ -277,7 +285,7 @@ test('fields that nobody knows are left alone', (t) => {
   })
 })
 
-test('an object of a program has its times and levels as numbers', (t) => {
+test('parsePeersObject accepts tickMs and logLevel as numbers, and rejects invalid values', (t) => {
   const peers = [{ name: 'alpha', address: 'localhost:7001' }]
   t.deepEqual(parsePeersObject({ peers, tickMs: 100, logLevel: 1, network: 'lab' }), {
     ok: true,
@@ -294,7 +302,7 @@ test('an object of a program has its times and levels as numbers', (t) => {
   ])
 })
 
-test('a program may also hand over the JSON of a peers file that it read itself', (t) => {
+test('parsePeersObject also accepts the parsed JSON of a peers file', (t) => {
   const result = parsePeersObject({ tick: '1s', log_level: 0, replicas: [{ name: 'a', host: 'h', port: 1 }] })
   t.deepEqual(result, {
     ok: true,

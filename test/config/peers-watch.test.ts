@@ -37,7 +37,7 @@ function follow(t: ExecutionContext, path = join(temporaryFolder(t), 'peers.json
   return { path, seen, end, next }
 }
 
-test('a file that is written in place or replaced is applied, each change once', async (t) => {
+test('followPeersFile applies each change once, whether the file is rewritten or replaced by a rename', async (t) => {
   const { path, seen, next } = follow(t)
   for (const name of ['bravo', 'charlie']) {
     writeFileSync(path, fileOf('alpha', name))
@@ -49,12 +49,12 @@ test('a file that is written in place or replaced is applied, each change once',
   t.deepEqual(seen, ['alpha,bravo', 'bravo', 'alpha,charlie', 'charlie'])
 })
 
-test('a change between the start of the node and the begin of the watch is applied', async (t) => {
+test('followPeersFile applies a change made between loading the file and starting the watch', async (t) => {
   const { next } = follow(t, undefined, fileOf('alpha', 'bravo'))
   t.is(await next(), 'alpha,bravo')
 })
 
-test('a fault is reported once, and so is its correction', async (t) => {
+test('followPeersFile reports an invalid file once, and applies the corrected file once', async (t) => {
   const { path, seen, next } = follow(t)
   writeFileSync(path, '{}')
   t.regex(await next(), /^.* in the peers file /)
@@ -63,7 +63,7 @@ test('a fault is reported once, and so is its correction', async (t) => {
   t.is(seen.length, 2)
 })
 
-test('after the end, nothing is applied', async (t) => {
+test('followPeersFile applies no changes after it is stopped', async (t) => {
   const ended = follow(t)
   ended.end()
   const { next } = follow(t, ended.path, fileOf('alpha', 'bravo'))
@@ -71,7 +71,7 @@ test('after the end, nothing is applied', async (t) => {
   t.deepEqual(ended.seen, [])
 })
 
-test('it does not keep the process alive', (t) => {
+test('followPeersFile does not keep the process alive', (t) => {
   const module = new URL('../../src/config/peers-watch.js', import.meta.url).href
   const program = `import { followPeersFile } from ${JSON.stringify(module)}
     followPeersFile({ path: 'peers.json' })

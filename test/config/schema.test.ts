@@ -93,31 +93,31 @@ const SAMPLES: readonly (readonly [string, unknown, boolean])[] = [
     { tick: '1s500ms', log_level: 2, peers: [{ pid: 'a', name: 'a', ip_address: '10.0.0.1', port: 65535 }] },
     true,
   ],
-  ['a word for the level', { log_level: 'debug', peers: [ALPHA] }, true],
+  ['a log level given by name', { log_level: 'debug', peers: [ALPHA] }, true],
   ['a host and a port', { network: 'lab', peers: [{ name: 'a', host: 'h', port: 7 }] }, true],
   ['unknown fields', { version: 1, peers: [{ ...ALPHA, region: 'eu' }] }, true],
-  ['no list', {}, false],
+  ['no peer list', {}, false],
   ['two lists', { peers: [ALPHA], replicas: [ALPHA] }, false],
   ['an empty list', { peers: [] }, true],
   ['nothing but seeds', { seeds: ['workers:7001'] }, true],
-  ['no object', [], false],
+  ['an array at the top level', [], false],
   ['no name', { peers: [{ address: 'x:1' }] }, false],
   ['a name with a blank', { peers: [{ name: 'a b', address: 'x:1' }] }, false],
-  ['nowhere to dial', { peers: [{ name: 'a' }] }, false],
+  ['a peer without an address', { peers: [{ name: 'a' }] }, false],
   ['no port', { peers: [{ name: 'a', ipaddr: '10.0.0.1' }] }, false],
   ['port 0', { peers: [{ ...ALPHA, port: 0 }] }, false],
   ['port 65536', { peers: [{ ...ALPHA, port: 65536 }] }, false],
-  ['a port that is a text', { peers: [{ ...ALPHA, port: 'http' }] }, false],
+  ['a non-numeric port', { peers: [{ ...ALPHA, port: 'http' }] }, false],
   ['a port in quotes', { peers: [{ ...ALPHA, port: '7001' }] }, true],
   ['a tick without a unit', { tick: '500', peers: [ALPHA] }, false],
   ['a tick that is a number', { tick: 500, peers: [ALPHA] }, false],
-  ['level 4', { log_level: 4, peers: [ALPHA] }, false],
+  ['log level 4', { log_level: 4, peers: [ALPHA] }, false],
   ['a network with a slash', { info: { network: 'a/b' }, peers: [ALPHA] }, false],
   ['a pid that is an object', { peers: [{ ...ALPHA, pid: {} }] }, false],
 ]
 
 for (const [what, json, good] of SAMPLES) {
-  test(`the schema and the parser agree: ${what} is ${good ? 'good' : 'bad'}`, (t) => {
+  test(`the JSON Schema and parsePeersFile both judge this file ${good ? 'good' : 'bad'}: ${what}`, (t) => {
     t.is(fits(json, schema), good)
     t.is(parsePeersFile(json).ok, good)
   })
