@@ -31,7 +31,7 @@ function lacksTaskkill(t: ExecutionContext): boolean {
   return probe('taskkill', ['/T', '/PID', '2000000001']).code !== 128 && skip(t, 'taskkill has no /T')
 }
 
-test('without groups, the first signal ends the whole tree with one run of taskkill', async (t) => {
+test('without POSIX process groups, ProcessGroup.signal ends the whole tree with one run of taskkill', async (t) => {
   if (lacksTaskkill(t)) return
   const { running, group } = await tree(t)
   t.deepEqual([group.signal(0), group.treeKill], [true, undefined])
@@ -43,14 +43,14 @@ test('without groups, the first signal ends the whole tree with one run of taskk
   t.false(group.signal(0))
 })
 
-test('without groups, the exit of this process ends the whole tree synchronously', async (t) => {
+test('without POSIX process groups, ProcessGroup.killSync ends the whole process tree', async (t) => {
   if (lacksTaskkill(t)) return
   const { running, group } = await tree(t)
   group.killSync()
   t.not((await running.ended()).code, 0)
 })
 
-test('where taskkill is missing, the command itself still ends', async (t) => {
+test('if taskkill is missing, ProcessGroup still kills the command itself', async (t) => {
   for (const end of [(group) => group.signal('SIGTERM'), (group) => group.killSync()]) {
     const running = startProgram(t, process.execPath, ['-e', 'process.stdin.resume()'])
     end(new ProcessGroup(running.process, join(temporaryFolder(t), 'missing')))
@@ -58,7 +58,7 @@ test('where taskkill is missing, the command itself still ends', async (t) => {
   }
 })
 
-test('taskkill never gets the id of a command that has exited', async (t) => {
+test('ProcessGroup does not run taskkill for a command that has already exited', async (t) => {
   const { process: child } = startProgram(t, process.execPath, ['-e', ''])
   await once(child, 'exit')
   const group = new ProcessGroup(child, join(temporaryFolder(t), 'missing'))

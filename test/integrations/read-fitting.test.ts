@@ -8,7 +8,7 @@ for (const [bytes, expected] of [
   [60_000, 8],
   [200_000, 4],
 ])
-  test(`of 100 values of ${bytes} bytes, the first ${expected} are read`, async (t) => {
+  test(`readFitting reads the first ${expected} of 100 values of ${bytes} bytes for a 512 KiB reply`, async (t) => {
     const keys = Array.from({ length: 100 }, (_, index) => `${index}`)
     const read = []
     const page = await readFitting(keys, 512 * 1024, async (some) => {

@@ -16,7 +16,7 @@ const READERS = [
   ['CONFIG', (tls) => etcdStore({ hosts: 'one', tls })],
 ]
 
-test('a port may be a text, and a wrong one is CONFIG, for HTTP and for MQTT', async (t) => {
+test('HTTP and MQTT accept a port as a numeric string, and throw CONFIG for an invalid port', async (t) => {
   t.is(endpointSettings({ port: '1884' }).addresses[0].port, 1884)
   const server = await listenHttp({ port: '0' })
   t.true(server.address().port > 0)
@@ -28,7 +28,7 @@ test('a port may be a text, and a wrong one is CONFIG, for HTTP and for MQTT', a
   }
 })
 
-test('each integration takes PEM as a path, a text or bytes, and ignores unknown parts of tls', (t) => {
+test('serveMqtt, bridgeMqtt and etcdStore accept PEM as a path, string or bytes, and ignore unknown tls keys', (t) => {
   if (skipsWithout(t, 'openssl')) return
   const { ca, cert, key } = certificateIn(temporaryFolder(t))
   const textOf = (path) => readFileSync(path, 'utf8')
@@ -38,7 +38,7 @@ test('each integration takes PEM as a path, a text or bytes, and ignores unknown
       t.notThrows(() => read({ ca: form(ca), cert: form(cert), key: form(key), minVersion: 'TLSv1.3' }))
 })
 
-test('each integration refuses wrong TLS files with its own code, and does not show them', (t) => {
+test('serveMqtt, bridgeMqtt and etcdStore reject invalid TLS files without showing their contents', (t) => {
   if (skipsWithout(t, 'openssl')) return
   const folder = temporaryFolder(t)
   const [{ cert, key }, other] = [certificateIn(folder), certificateIn(folder, 'other')]
@@ -47,7 +47,7 @@ test('each integration refuses wrong TLS files with its own code, and does not s
     for (const [code, read] of READERS) t.notRegex(t.throws(() => read(tls), { code }).message, /sesame/)
 })
 
-test('a bridge keeps one of two filters that cover each other, and takes at most 100', (t) => {
+test('bridgeSettings keeps one of two equivalent filters, and rejects more than 100 filters', (t) => {
   t.deepEqual(bridgeSettings('mqtt://broker', { topics: ['+/#', '#'] }).filters, ['#'])
   const topics = Array.from({ length: 101 }, (_, index) => `t/${index}`)
   t.throws(() => bridgeSettings('mqtt://broker', { topics }), { code: 'INVALID_ARGUMENT' })

@@ -21,4 +21,4 @@ if (hasEtcd) {
     let engines = 0
     return () => etcdStore({ hosts: cluster.hosts[engines++ % 3] }).connect(network)
   })
-} else test('the engine etcd passes the tests of all engines', (t) => void skipsWithoutEtcd(t))
+} else test('the etcd engine passes the shared storage engine suite', (t) => void skipsWithoutEtcd(t))

@@ -61,69 +61,81 @@ async function writeOn(engine, outcomes) {
 }
 
 for (const fault of ['kill', 'freeze', 'cutOff'])
-  etcdTest(`commits, reads and a follower leave the leader of etcd after ${fault}`, async (t) => {
+  etcdTest(
+    `commit(), read() and follow() fail over to another etcd member after ${fault}() of the leader`,
+    async (t) => {
+      const leader = await cluster.heal()
+      const prefix = `${fault}/`
+      const [writer, reader, watcher] = await Promise.all([1, 2, 3].map(() => engineAt(t, leader, prefix)))
+      const stop = new AbortController()
+      const follower = watcher.follow(0, stop.signal)
+      const outcomes = new Map([['first', await put(writer, 'first')]])
+      const seen = [...(await follower.next()).value]
+      await get(reader, 'first')
+      await leader[fault]()
+      await Promise.all([writeOn(writer, outcomes), get(reader, 'first')])
+      const page = await reader.read({ from: '', prefix: '', limit: 100 }, MS)
+      while (seen.at(-1).revision < page.revision) seen.push(...(await follower.next()).value)
+      stop.abort()
+      t.true((await follower.next()).done)
+      const stored = page.entries.map(({ key, revision }) => [key, revision]).sort((a, b) => a[1] - b[1])
+      t.deepEqual(
+        seen.map(({ revision, writes }) => [writes[0].key, revision]),
+        stored,
+      )
+      t.is(await timesWritten(cluster, `${prefix}head`), stored.length)
+      for (const [key, result] of outcomes)
+        if (result.ok) t.is(new Map(stored).get(key), result.revision)
+        else t.like(result, { code: 'STORE_UNAVAILABLE', outcome: 'unknown' })
+    },
+  )
+
+etcdTest(
+  'a commit whose response is lost fails with the outcome "unknown", and is not retried',
+  async (t) => {
     const leader = await cluster.heal()
-    const prefix = `${fault}/`
-    const [writer, reader, watcher] = await Promise.all([1, 2, 3].map(() => engineAt(t, leader, prefix)))
-    const stop = new AbortController()
-    const follower = watcher.follow(0, stop.signal)
-    const outcomes = new Map([['first', await put(writer, 'first')]])
-    const seen = [...(await follower.next()).value]
-    await get(reader, 'first')
-    await leader[fault]()
-    await Promise.all([writeOn(writer, outcomes), get(reader, 'first')])
-    const page = await reader.read({ from: '', prefix: '', limit: 100 }, MS)
-    while (seen.at(-1).revision < page.revision) seen.push(...(await follower.next()).value)
-    stop.abort()
-    t.true((await follower.next()).done)
-    const stored = page.entries.map(({ key, revision }) => [key, revision]).sort((a, b) => a[1] - b[1])
-    t.deepEqual(
-      seen.map(({ revision, writes }) => [writes[0].key, revision]),
-      stored,
-    )
-    t.is(await timesWritten(cluster, `${prefix}head`), stored.length)
-    for (const [key, result] of outcomes)
-      if (result.ok) t.is(new Map(stored).get(key), result.revision)
-      else t.like(result, { code: 'STORE_UNAVAILABLE', outcome: 'unknown' })
-  })
+    const relay = await oneWayRelay(t, leader)
+    const spare = await proxyTo(t, leader)
+    spare.cut()
+    const engine = engineFor(t, { hosts: [hostOf(relay), hostOf(spare)], prefix: 'lost/' })
+    await get(engine, 'a')
+    relay.dropAnswers()
+    const failure = t.throwsAsync(put(engine, 'a'))
+    await followed(engineFor(t, { hosts: cluster.hosts, prefix: 'lost/' }), 0, 1)
+    spare.mend()
+    relay.end()
+    t.like(await failure, { code: 'STORE_UNAVAILABLE', outcome: 'unknown', safeToRetry: false })
+    await put(engine, 'b')
+    t.is(await timesWritten(cluster, 'lost/data/a'), 1)
+  },
+)
 
-etcdTest('a commit whose answer is lost is unknown, and is not repeated', async (t) => {
-  const leader = await cluster.heal()
-  const relay = await oneWayRelay(t, leader)
-  const spare = await proxyTo(t, leader)
-  spare.cut()
-  const engine = engineFor(t, { hosts: [hostOf(relay), hostOf(spare)], prefix: 'lost/' })
-  await get(engine, 'a')
-  relay.dropAnswers()
-  const failure = t.throwsAsync(put(engine, 'a'))
-  await followed(engineFor(t, { hosts: cluster.hosts, prefix: 'lost/' }), 0, 1)
-  spare.mend()
-  relay.end()
-  t.like(await failure, { code: 'STORE_UNAVAILABLE', outcome: 'unknown', safeToRetry: false })
-  await put(engine, 'b')
-  t.is(await timesWritten(cluster, 'lost/data/a'), 1)
-})
+etcdTest(
+  'a commit with a long deadline waits for a stalled etcd member, even if another one responds',
+  async (t) => {
+    const proxy = await proxyTo(t, await cluster.heal())
+    const engine = await engineAt(t, { host: hostOf(proxy) }, 'busy/')
+    proxy.stall()
+    const [committed] = await Promise.all([put(engine, 'a'), quiet(2200).then(() => proxy.resume())])
+    t.true(committed.ok)
+  },
+)
 
-etcdTest('a commit with time to spare waits for a busy member, although another one answers', async (t) => {
-  const proxy = await proxyTo(t, await cluster.heal())
-  const engine = await engineAt(t, { host: hostOf(proxy) }, 'busy/')
-  proxy.stall()
-  const [committed] = await Promise.all([put(engine, 'a'), quiet(2200).then(() => proxy.resume())])
-  t.true(committed.ok)
-})
+etcdTest(
+  'commit() skips refusing and unresponsive hosts, and fails as "not-sent" if there are no others',
+  async (t) => {
+    const [refusing, silent] = [await TcpProxy.open(0), await proxyTo(t, cluster.members[0])]
+    await refusing.close()
+    silent.stall()
+    const bad = [refusing, silent].map(hostOf)
+    t.true((await put(engineFor(t, { hosts: [...bad, ...cluster.hosts] }), 'a')).ok)
+    const error = await t.throwsAsync(put(engineFor(t, { hosts: bad }), 'a', { ms: 700 }))
+    t.like(error, { code: 'STORE_UNAVAILABLE', outcome: 'not-sent' })
+    t.regex(error.message, new RegExp(`${bad[1]} does not answer; check the hosts`))
+  },
+)
 
-etcdTest('hosts that refuse connections or never answer get no commit', async (t) => {
-  const [refusing, silent] = [await TcpProxy.open(0), await proxyTo(t, cluster.members[0])]
-  await refusing.close()
-  silent.stall()
-  const bad = [refusing, silent].map(hostOf)
-  t.true((await put(engineFor(t, { hosts: [...bad, ...cluster.hosts] }), 'a')).ok)
-  const error = await t.throwsAsync(put(engineFor(t, { hosts: bad }), 'a', { ms: 700 }))
-  t.like(error, { code: 'STORE_UNAVAILABLE', outcome: 'not-sent' })
-  t.regex(error.message, new RegExp(`${bad[1]} does not answer; check the hosts`))
-})
-
-etcdTest('hosts of two clusters are refused once both have answered', async (t) => {
+etcdTest('hosts from two different etcd clusters cause STORE_FAILED once both have responded', async (t) => {
   const other = await EtcdCluster.start(t, { size: 1, electionMs: 100 })
   const engine = engineFor(t, { hosts: [cluster.hosts[0], ...other.hosts] })
   const readOn = async () => {
@@ -135,20 +147,23 @@ etcdTest('hosts of two clusters are refused once both have answered', async (t) 
   t.is((await t.throwsAsync(put(engine, 'a'), expected)).outcome, 'rejected')
 })
 
-etcdTest('without a quorum, operations and followers fail honestly, and work again afterwards', async (t) => {
-  const leader = await cluster.heal()
-  const engine = engineFor(t, { hosts: cluster.hosts, prefix: 'quorum/' })
-  await put(engine, 'a')
-  const follower = engine.follow(0, new AbortController().signal)
-  await follower.next()
-  await Promise.all(cluster.members.filter((each) => each !== leader).map((each) => each.kill()))
-  const expected = { code: 'STORE_UNAVAILABLE', message: /no quorum.*most members of etcd/ }
-  await t.throwsAsync(follower.next(), expected)
-  const failures = [get(engine, 'a', 300), put(engine, 'b', { ms: 300 })]
-  for (const error of await Promise.all(failures.map((each) => t.throwsAsync(each, expected))))
-    t.is(error.outcome, 'not-sent')
-  const waiting = put(engine, 'c')
-  await cluster.heal()
-  t.true((await waiting).ok)
-  t.is(await timesWritten(cluster, 'quorum/data/b'), 0)
-})
+etcdTest(
+  'without a quorum, reads, commits and follow() fail with STORE_UNAVAILABLE, and commits recover',
+  async (t) => {
+    const leader = await cluster.heal()
+    const engine = engineFor(t, { hosts: cluster.hosts, prefix: 'quorum/' })
+    await put(engine, 'a')
+    const follower = engine.follow(0, new AbortController().signal)
+    await follower.next()
+    await Promise.all(cluster.members.filter((each) => each !== leader).map((each) => each.kill()))
+    const expected = { code: 'STORE_UNAVAILABLE', message: /no quorum.*most members of etcd/ }
+    await t.throwsAsync(follower.next(), expected)
+    const failures = [get(engine, 'a', 300), put(engine, 'b', { ms: 300 })]
+    for (const error of await Promise.all(failures.map((each) => t.throwsAsync(each, expected))))
+      t.is(error.outcome, 'not-sent')
+    const waiting = put(engine, 'c')
+    await cluster.heal()
+    t.true((await waiting).ok)
+    t.is(await timesWritten(cluster, 'quorum/data/b'), 0)
+  },
+)

@@ -51,56 +51,68 @@ async function serve(t, prefix, options = {}) {
   return { node, store: node.store, blind }
 }
 
-etcdTest('the first lock after a restore has a higher token than all before', async (t) => {
-  const { store, blind } = await serve(t, `${randomUUID()}/`)
-  const file = join(temporaryFolder(t), 'snapshot.db')
-  const take = () => store.lock('invoice', ({ token }) => token, { wait: MS })
-  await take()
-  await cluster.control('snapshot', 'save', file)
-  await take()
-  const highest = await take()
-  blind(() => cluster.restore(file))
-  t.true((await take()) > highest)
-})
+etcdTest(
+  'the first lock after an etcd snapshot restore gets a higher fencing token than all before',
+  async (t) => {
+    const { store, blind } = await serve(t, `${randomUUID()}/`)
+    const file = join(temporaryFolder(t), 'snapshot.db')
+    const take = () => store.lock('invoice', ({ token }) => token, { wait: MS })
+    await take()
+    await cluster.control('snapshot', 'save', file)
+    await take()
+    const highest = await take()
+    blind(() => cluster.restore(file))
+    t.true((await take()) > highest)
+  },
+)
 
-etcdTest('the first put to an etcd that has lost the store goes into a whole new store', async (t) => {
-  const prefix = `${randomUUID()}/`
-  const { store, blind } = await serve(t, prefix)
-  await store.put('a', 1, PATIENT)
-  blind(() => cluster.control('del', '--prefix', prefix))
-  await store.put('b', 2, PATIENT)
-  t.like(await store.list('', PATIENT), { entries: [{ key: 'b', value: 2 }] })
-})
+etcdTest(
+  'the first put after the store was deleted in etcd succeeds, in a new and empty store',
+  async (t) => {
+    const prefix = `${randomUUID()}/`
+    const { store, blind } = await serve(t, prefix)
+    await store.put('a', 1, PATIENT)
+    blind(() => cluster.control('del', '--prefix', prefix))
+    await store.put('b', 2, PATIENT)
+    t.like(await store.list('', PATIENT), { entries: [{ key: 'b', value: 2 }] })
+  },
+)
 
-etcdTest('with storeId, a put to an etcd that has lost the store writes nothing', async (t) => {
-  const prefix = `${randomUUID()}/`
-  const first = await serve(t, prefix)
-  await first.store.put('a', 1, PATIENT)
-  const { id } = await first.store.status(PATIENT)
-  await first.node.close()
-  const { store, blind } = await serve(t, prefix, { storeId: id })
-  await store.get('a', PATIENT)
-  blind(() => cluster.control('del', '--prefix', prefix))
-  await t.throwsAsync(store.put('b', 2, PATIENT), { code: 'STORE_CONFLICT', message: /has no store/ })
-  t.like(await get(engineFor(t, { hosts: cluster.hosts, prefix }), 'k/b'), { revision: 0 })
-})
+etcdTest(
+  'with storeId, a put after the store was deleted in etcd fails with STORE_CONFLICT, unwritten',
+  async (t) => {
+    const prefix = `${randomUUID()}/`
+    const first = await serve(t, prefix)
+    await first.store.put('a', 1, PATIENT)
+    const { id } = await first.store.status(PATIENT)
+    await first.node.close()
+    const { store, blind } = await serve(t, prefix, { storeId: id })
+    await store.get('a', PATIENT)
+    blind(() => cluster.control('del', '--prefix', prefix))
+    await t.throwsAsync(store.put('b', 2, PATIENT), { code: 'STORE_CONFLICT', message: /has no store/ })
+    t.like(await get(engineFor(t, { hosts: cluster.hosts, prefix }), 'k/b'), { revision: 0 })
+  },
+)
 
-etcdTest('with storeId, a put under way does not land in another store with a higher revision', async (t) => {
-  const prefix = `${randomUUID()}/`
-  const first = await serve(t, prefix)
-  const { id } = await first.store.status(PATIENT)
-  await first.node.close()
-  const { store, blind } = await serve(t, prefix, { storeId: id })
-  await store.put('a', 1, PATIENT)
-  blind(async () => {
-    await cluster.control('del', '--prefix', prefix)
-    await (await serve(t, prefix)).store.put('theirs', 1, PATIENT)
-  })
-  await t.throwsAsync(store.put('b', 2, PATIENT), { code: 'STORE_CONFLICT' })
-  t.deepEqual((await get(engineFor(t, { hosts: cluster.hosts, prefix }), 'k/b')).entries, [])
-})
+etcdTest(
+  'with storeId, an in-flight put fails with STORE_CONFLICT if another store has replaced its own',
+  async (t) => {
+    const prefix = `${randomUUID()}/`
+    const first = await serve(t, prefix)
+    const { id } = await first.store.status(PATIENT)
+    await first.node.close()
+    const { store, blind } = await serve(t, prefix, { storeId: id })
+    await store.put('a', 1, PATIENT)
+    blind(async () => {
+      await cluster.control('del', '--prefix', prefix)
+      await (await serve(t, prefix)).store.put('theirs', 1, PATIENT)
+    })
+    await t.throwsAsync(store.put('b', 2, PATIENT), { code: 'STORE_CONFLICT' })
+    t.deepEqual((await get(engineFor(t, { hosts: cluster.hosts, prefix }), 'k/b')).entries, [])
+  },
+)
 
-etcdTest('a commit that gets its host too late is not sent', async (t) => {
+etcdTest('a commit that misses its sendWithinMs fails with STORE_UNAVAILABLE and is not sent', async (t) => {
   const engine = engineFor(t, { hosts: cluster.hosts })
   const commit = (sendWithinMs) => engine.commit({ conditions: [], writes: [{ key: 'a' }], sendWithinMs }, MS)
   t.like(await t.throwsAsync(commit(0)), { code: 'STORE_UNAVAILABLE', outcome: 'not-sent' })
@@ -108,14 +120,17 @@ etcdTest('a commit that gets its host too late is not sent', async (t) => {
   t.like(await commit(MS), { ok: true })
 })
 
-etcdTest('a commit compares its floor, and the value of a condition', async (t) => {
-  const engine = engineFor(t, { hosts: cluster.hosts })
-  const { revision } = await put(engine, 'a', { value: 'ours' })
-  const commit = (floor, text) => {
-    const conditions = [{ key: 'a', revision, value: Buffer.from(text) }]
-    return engine.commit({ conditions, writes: [{ key: 'a' }], floor }, MS)
-  }
-  t.deepEqual(await commit(revision + 1, 'ours'), { ok: false, revision })
-  t.deepEqual(await commit(revision, 'theirs'), { ok: false, revision })
-  t.like(await commit(revision, 'ours'), { ok: true })
-})
+etcdTest(
+  "commit() returns ok: false if the revision is below floor, or a condition's value differs",
+  async (t) => {
+    const engine = engineFor(t, { hosts: cluster.hosts })
+    const { revision } = await put(engine, 'a', { value: 'ours' })
+    const commit = (floor, text) => {
+      const conditions = [{ key: 'a', revision, value: Buffer.from(text) }]
+      return engine.commit({ conditions, writes: [{ key: 'a' }], floor }, MS)
+    }
+    t.deepEqual(await commit(revision + 1, 'ours'), { ok: false, revision })
+    t.deepEqual(await commit(revision, 'theirs'), { ok: false, revision })
+    t.like(await commit(revision, 'ours'), { ok: true })
+  },
+)

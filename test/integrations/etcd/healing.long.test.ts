@@ -100,11 +100,14 @@ async function healsTwice(t, nats, options = {}) {
   }
 }
 
-etcdTest('the connections to all hosts are replaced, whichever direction is forgotten', async (t) => {
-  await healsTwice(t, [await nat(t), await nat(t), await nat(t)])
-})
+etcdTest(
+  'the engine reconnects when a NAT silently drops either direction of all its connections',
+  async (t) => {
+    await healsTwice(t, [await nat(t), await nat(t), await nat(t)])
+  },
+)
 
-etcdTest('a forgotten connection with TLS and a login is replaced', async (t) => {
+etcdTest('the engine reconnects with TLS and a login when a NAT silently drops its connection', async (t) => {
   const tls = probe('openssl', ['version']).code === 0 ? certificateIn(temporaryFolder(t), 'ours') : undefined
   if (tls === undefined) t.log('skipped: TLS, because there is no openssl on this machine')
   const secure = await EtcdCluster.start(t, { ...SMALL, tls, flags: ['--bcrypt-cost=4'] })
@@ -113,7 +116,7 @@ etcdTest('a forgotten connection with TLS and a login is replaced', async (t) =>
   await healsTwice(t, [await nat(t, secure)], { tls, username: 'root', password: 'root' })
 })
 
-etcdTest('a default lock outlasts two forgotten connections', async (t) => {
+etcdTest('a lock with default options survives two connections that a NAT silently drops', async (t) => {
   const { host, forget } = await nat(t)
   const store = await serve(t, host)
   await store.lock('leader', async (lock) => {
@@ -125,45 +128,57 @@ etcdTest('a default lock outlasts two forgotten connections', async (t) => {
   })
 })
 
-etcdTest('a commit on a replaced connection still gets its answer', async (t) => {
-  const { proxy, engine } = await proxied(t)
-  proxy.stallPresent()
-  const slow = put(engine, 'a')
-  await get(engine, 'a', SOON_MS)
-  await put(engine, 'b')
-  proxy.resume()
-  t.true((await slow).ok)
-})
+etcdTest(
+  'a commit pending on a stalled connection still succeeds after the engine has reconnected',
+  async (t) => {
+    const { proxy, engine } = await proxied(t)
+    proxy.stallPresent()
+    const slow = put(engine, 'a')
+    await get(engine, 'a', SOON_MS)
+    await put(engine, 'b')
+    proxy.resume()
+    t.true((await slow).ok)
+  },
+)
 
-etcdTest('a slow etcd keeps its connection and its commits', async (t) => {
+etcdTest('with 900 ms of latency, commits succeed and the engine does not reconnect', async (t) => {
   const { proxy, engine } = await proxied(t)
   proxy.delayMs = 900
   for (const key of 'ab') t.true((await put(engine, key)).ok)
   t.is(engine.epoch, 1)
 })
 
-etcdTest('a history whose fragments are too large is gone', async (t) => {
-  const engine = engineFor(t, { hosts: cluster.hosts })
-  for (const key of 'abcdefghij') await put(engine, key, { value: Buffer.alloc(2 ** 20) })
-  t.is((await engine.follow(0, AbortSignal.timeout(SOON_MS)).next()).value, 'gone')
-})
+etcdTest(
+  'follow() yields "gone" if the watch fragments of the history are too large to receive',
+  async (t) => {
+    const engine = engineFor(t, { hosts: cluster.hosts })
+    for (const key of 'abcdefghij') await put(engine, key, { value: Buffer.alloc(2 ** 20) })
+    t.is((await engine.follow(0, AbortSignal.timeout(SOON_MS)).next()).value, 'gone')
+  },
+)
 
-etcdTest('a follower fails when its watches are accepted and give nothing', async (t) => {
-  const engine = engineFor(t, { hosts: await watchSpoiler(t, (stream) => stream.end()) })
-  await put(engine, 'a')
-  await t.throwsAsync(engine.follow(0, AbortSignal.timeout(SOON_MS)).next(), { code: 'STORE_UNAVAILABLE' })
-})
+etcdTest(
+  'follow() fails with STORE_UNAVAILABLE if each watch is accepted and then ends without events',
+  async (t) => {
+    const engine = engineFor(t, { hosts: await watchSpoiler(t, (stream) => stream.end()) })
+    await put(engine, 'a')
+    await t.throwsAsync(engine.follow(0, AbortSignal.timeout(SOON_MS)).next(), { code: 'STORE_UNAVAILABLE' })
+  },
+)
 
-etcdTest('a watch starts again with reset when only the streams of changes are silent', async (t) => {
-  const store = await serve(t, await watchSpoiler(t, () => {}))
-  const watch = store.watch('mode', { signal: AbortSignal.timeout(MS) })[Symbol.asyncIterator]()
-  await watch.next()
-  await store.put('mode', 'new')
-  t.like((await watch.next()).value, { reset: true, changes: [{ value: 'new' }] })
-  await watch.return()
-})
+etcdTest(
+  'store.watch() restarts with reset: true when the watch streams stall but other requests work',
+  async (t) => {
+    const store = await serve(t, await watchSpoiler(t, () => {}))
+    const watch = store.watch('mode', { signal: AbortSignal.timeout(MS) })[Symbol.asyncIterator]()
+    await watch.next()
+    await store.put('mode', 'new')
+    t.like((await watch.next()).value, { reset: true, changes: [{ value: 'new' }] })
+    await watch.return()
+  },
+)
 
-etcdTest('no token is given twice after a restore that a member could not see', async (t) => {
+etcdTest('no fencing token is reused after a snapshot restore that the member did not observe', async (t) => {
   const prefix = `${randomUUID()}/`
   const { proxy, engine } = await proxied(t, prefix)
   const store = await opened(engine)
@@ -179,7 +194,7 @@ etcdTest('no token is given twice after a restore that a member could not see', 
   t.true((await put(store, 'a')).revision + store.identity.offset > token)
 })
 
-etcdTest('a generation that is begun on a silent connection holds up no later commit', async (t) => {
+etcdTest("a store's first commit, stuck on a stalled connection, does not block later commits", async (t) => {
   const { proxy, engine } = await proxied(t)
   await opened(engine)
   const store = await opened(engine)
@@ -198,7 +213,7 @@ etcdTest('a generation that is begun on a silent connection holds up no later co
   t.true((await first).ok)
 })
 
-etcdTest('a condition on a long record sends only its start, and tells its neighbors apart', async (t) => {
+etcdTest('a condition on a large value sends only a prefix of it, yet rejects adjacent values', async (t) => {
   const { proxy, engine } = await proxied(t)
   const record = (...start) => Buffer.concat([Buffer.of(1, 1, 1, 1, 1, 1, ...start), Buffer.alloc(5000, 255)])
   const { revision } = await put(engine, 'm', { value: record(5, 255) })

@@ -9,7 +9,7 @@ function lateForTenSeconds() {
   return backlogs
 }
 
-test('a backlog is hopeless after ten late checks, until a follower gets past it', (t) => {
+test('StuckWatchDetector gives up on a revision after ten lagging checks, until clear() is called', (t) => {
   const backlogs = lateForTenSeconds()
   t.false(backlogs.note(7, 10_000))
   t.true(backlogs.note(8, 10_000))
@@ -17,7 +17,7 @@ test('a backlog is hopeless after ten late checks, until a follower gets past it
   t.true(backlogs.note(7, 10_000))
 })
 
-test('neither an outage nor a crowd of followers makes a backlog hopeless', (t) => {
+test('StuckWatchDetector does not give up because of an outage, or of many checks at the same time', (t) => {
   const backlogs = lateForTenSeconds()
   for (let follower = 0; follower < 100; follower++) t.true(backlogs.note(7, 60_000 + follower))
 })

@@ -14,7 +14,7 @@ import { drain, textOf } from './workers/worker-scene.ts'
 const PATIENT = { timeout: HANGS_MS, deadline: HANGS_MS, wait: HANGS_MS }
 const ID = 1234567890123456789n
 
-test('without the option, the first long integer gives one warning', (t) => {
+test('if the option bigints is not set, the first integer beyond 2^53 logs one warning', (t) => {
   for (const given of [undefined, true, false]) {
     const warnings: string[] = []
     const bigints = bigintsOf(given, { lost: (_kind, text) => warnings.push(text) } as never, 'it', 'flag')
@@ -29,7 +29,7 @@ for (const [bigints, written, read] of [
   [true, `${ID}`, ID],
   [false, `"${ID}"`, Number(ID)],
 ] as const) {
-  test(`bigints: ${bigints} holds for bodies, replies, items and errors of the gateway`, async (t) => {
+  test(`bigints: ${bigints} applies to the gateway's request bodies, replies, stream items and errors`, async (t) => {
     const { alpha } = await startMesh(t, ['alpha'])
     alpha.handle('echo', (body) => [body === read, ID])
     alpha.handle('fail', () => Promise.reject(Object.assign(new Error('no'), { data: [ID] })))
@@ -43,7 +43,7 @@ for (const [bigints, written, read] of [
     t.true((await post('fail')).includes(`"data":[${written}]`))
   })
 
-  test(`bigints: ${bigints} holds for all that passes a web server`, async (t) => {
+  test(`bigints: ${bigints} applies to the bodies, uploads and stream items of handleUrl`, async (t) => {
     const { alpha } = await startMesh(t, ['alpha'])
     const got: string[] = []
     const server = createServer(async (request, response) => {
@@ -63,7 +63,7 @@ for (const [bigints, written, read] of [
     }
   })
 
-  test(`bigints: ${bigints} holds for all that passes a command`, async (t) => {
+  test(`bigints: ${bigints} applies to the input and output of handleCommand`, async (t) => {
     const { alpha } = await startMesh(t, ['alpha'])
     const script = `require('node:stream/consumers').text(process.stdin).then((input) =>
       console.log('got', process.env.ZMQNET_BODY ?? '', input.replace(/\\n+$/, '')))`
@@ -76,7 +76,7 @@ for (const [bigints, written, read] of [
   })
 }
 
-test('bigints is true or false', async (t) => {
+test('handleCommand and serveHttp reject a bigints option that is not a boolean', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   const wrong = { bigints: 'false' as never }
   t.regex((await errorOf(t, handleCommand(alpha, 'a', CAT, wrong))).message, /true or false/)

@@ -11,18 +11,18 @@ for (const [text, value] of [
   ['[9007199254740992,1234567890123456800,100000000000000000000]', [2 ** 53, 1234567890123456800, 1e20]],
   ['["\\\\",9007199254740993,"\\",9007199254740993"]', ['\\', 9007199254740993n, '",9007199254740993']],
 ] as const) {
-  test(`${text} is read and printed with all its digits`, (t) => {
+  test(`parseJson and printJson round-trip ${text} without losing digits`, (t) => {
     t.deepEqual(parseJson(Buffer.from(text)), { ok: true, value })
     t.is(printJson(value), text)
   })
 }
 
-test('Fractions, exponents and round integers beyond 64 bits stay numbers', (t) => {
+test('parseJson keeps fractions, exponents and round integers beyond 64 bits as numbers', (t) => {
   const text = `[0.12345678901234567891, 12345678901234567891.5, 12345678901234567891e2, -15${'0'.repeat(30)}]`
   t.deepEqual(parseJson(text), { ok: true, value: JSON.parse(text) })
 })
 
-test('Other values are read and printed as JSON has it', (t) => {
+test('parseJson and printJson round-trip arbitrary JSON, also next to a big integer', (t) => {
   const isSame = (value) => {
     const text = JSON.stringify(value)
     const both = `[${text},9007199254740993]`
@@ -31,7 +31,7 @@ test('Other values are read and printed as JSON has it', (t) => {
   t.notThrows(() => fc.assert(fc.property(fc.jsonValue({ maxDepth: 8 }), isSame), { seed: 1, numRuns: 500 }))
 })
 
-test('What no body can hold is refused, before its syntax is looked at', (t) => {
+test('parseJson rejects excess depth, value count or integer size, and checks limits before syntax', (t) => {
   t.true(parseJson(`${'['.repeat(32)}"[["${']'.repeat(32)}`).ok)
   t.like(parseJson('['.repeat(33)), { kind: 'limit', fault: 'is nested deeper than 32 levels; flatten it' })
   t.is(parseJson(`[${'0,'.repeat(3_999_998)}[ ]`).kind, 'syntax')
@@ -40,12 +40,12 @@ test('What no body can hold is refused, before its syntax is looked at', (t) => 
     t.regex(parseJson(text).fault, /more than 64 bits; put it into double quotes/)
 })
 
-test('A long integer does not mend wrong syntax', (t) => {
+test('parseJson reports a syntax error for invalid JSON, even if it contains a big integer', (t) => {
   for (const source of ['{"a":1,9007199254740993:1}', '09007199254740993', '', Buffer.of(34, 0xe9, 34)])
     t.like(parseJson(source), { ok: false, kind: 'syntax' })
 })
 
-test('Bytes are printed as base64, without their toJSON', (t) => {
+test('printJson prints bytes as base64, without calling their toJSON', (t) => {
   const bytes = Object.assign(Buffer.from('-abc').subarray(1), { toJSON: () => t.fail() })
   t.is(
     printJson({ a: [bytes, undefined], b: undefined, c: new Date(0) }),

@@ -13,7 +13,7 @@ import { startCutMesh } from './monitor/cut-mesh.ts'
 
 const BROWSER = ['/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'].find(existsSync)
 
-test('the page shows who is cut off, and that the mesh has healed', async (t) => {
+test('the live page shows which member is unreachable, and then that the partition has healed', async (t) => {
   if (BROWSER === undefined) {
     t.log('skipped: there is no Chromium on this machine')
     t.pass()
@@ -67,7 +67,7 @@ test('the page shows who is cut off, and that the mesh has healed', async (t) =>
 })
 
 // biome-ignore lint/complexity/noExcessiveLinesPerFunction: one scenario, whose steps build on each other
-test('the page shows a broken worker and a slow subscriber, and 40 members fit two screens', async (t) => {
+test('the live page shows a failing worker and a slow subscriber, and fits 40 members in two screens', async (t) => {
   if (BROWSER === undefined) {
     t.log('skipped: there is no Chromium on this machine')
     t.pass()

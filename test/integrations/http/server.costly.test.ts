@@ -32,7 +32,7 @@ async function meshOf(url: string): Promise<Mesh> {
   return JSON.parse((await get(url, '/mesh.json')).text) as Mesh
 }
 
-test.serial('a worker of node:cluster is warned that a shared port mixes the counters', async (t) => {
+test.serial('serveHttp in a node:cluster worker logs a warning about sharing the port', async (t) => {
   const warnings: string[] = []
   const log = { debug() {}, info() {}, error() {}, warn: (text: string) => void warnings.push(text) }
   const alpha = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0', log })
@@ -44,7 +44,7 @@ test.serial('a worker of node:cluster is warned that a shared port mixes the cou
   t.is(count(), 1)
 })
 
-test('a node is live while its event loop runs, and ready when it sees enough peers', async (t) => {
+test('/livez returns 200, and /readyz?peers=N returns 503 unless the node sees N peers', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const { url } = await serveHttp(alpha)
   t.regex(url, /^http:\/\/127\.0\.0\.1:\d+$/)
@@ -59,7 +59,7 @@ test('a node is live while its event loop runs, and ready when it sees enough pe
   t.is((await get(url, '/readyz?peers=1')).status, 503)
 })
 
-test('a node is not ready while others do not offer what it needs', async (t) => {
+test('/readyz returns 503 until a member handles the verb in the needs option', async (t) => {
   const alpha = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0', needs: ['invoice'] })
   const { url } = await serveHttp(alpha)
   const { status, text } = await get(url, '/readyz')
@@ -69,7 +69,7 @@ test('a node is not ready while others do not offer what it needs', async (t) =>
   t.is((await get(url, '/readyz')).status, 200)
 })
 
-test('the metrics have the calls of each verb, the peers and the event loop', async (t) => {
+test("/metrics covers calls per verb, peers, the event loop and the Grafana dashboard's series", async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   alpha.handle('greet', () => 'hello')
   alpha.handle('fail', () => Promise.reject(new Error('no')))
@@ -98,7 +98,7 @@ test('the metrics have the calls of each verb, the peers and the event loop', as
   for (const name of used) t.regex(text, new RegExp(`^${name}[ {]`, 'm'))
 })
 
-test('the view of the mesh says who does not see whom, and forgets it when the mesh has healed', async (t) => {
+test('/mesh.json lists the member pairs that cannot reach each other, until the partition heals', async (t) => {
   const { alpha, bravo, cut, heal } = await startCutMesh(t)
   bravo.handle('resize', () => 1)
   const { url } = await serveHttp(alpha)
@@ -129,7 +129,7 @@ test('the view of the mesh says who does not see whom, and forgets it when the m
   await settled([])
 })
 
-test('an event that happens again at once has one line in the view', async (t) => {
+test('/mesh.json collapses consecutive identical events into one line', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   alpha.handle('fail', () => Promise.reject(new Error('no')))
   const { url } = await serveHttp(alpha)
@@ -141,7 +141,7 @@ test('an event that happens again at once has one line in the view', async (t) =
   )
 })
 
-longTest('a thousand viewers cause one question to each member', async (t) => {
+longTest('1,000 requests for /mesh.json cause fewer than 300 messages to a peer', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const { url } = await serveHttp(alpha)
   const before = bravo.status().counters.received
@@ -153,13 +153,13 @@ longTest('a thousand viewers cause one question to each member', async (t) => {
   t.is(await bravo.call('zmqnet.echo', 'still there', { to: 'alpha' }), 'still there')
 })
 
-test('a program that asks all the time does not freeze the view for the others', async (t) => {
+test('MeshView still refreshes its cached snapshot every 10 s under continuous polling', async (t) => {
   const view = new MeshView(await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' }))
   const views = new Set(Array.from({ length: 60_000 }, (_, now) => view.json(now)))
   t.is((await Promise.all(views)).length, 7, 'at 0 s, at 2 s, and then every 10 s')
 })
 
-test('clients that never read or write keep nobody out', async (t) => {
+test('1,100 idle connections do not block a new request, and the oldest ones are closed', async (t) => {
   const alpha = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
   const { url } = await serveHttp(alpha)
   const port = Number(new URL(url).port)
@@ -174,7 +174,7 @@ test('clients that never read or write keep nobody out', async (t) => {
   await until(() => idle.filter(({ closed }) => closed).length >= 76, 'the oldest connections have ended')
 })
 
-test('a port that is in use is an error that says so, and the node goes on', async (t) => {
+test('serveHttp fails with ADDRESS_IN_USE if the port is taken, and the first server keeps running', async (t) => {
   const alpha = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
   const first = await serveHttp(alpha)
   const { code, message } = await errorOf(t, serveHttp(alpha, { port: Number(new URL(first.url).port) }))

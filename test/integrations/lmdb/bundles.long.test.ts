@@ -9,7 +9,7 @@ for (const [type, load] of [
   ['module', `await import('zmqnet')`],
   ['commonjs', `require('zmqnet')`],
 ])
-  test(`a program of the type ${type} uses the embedded store of the library, and ends by itself`, async (t) => {
+  test(`a program with --input-type=${type} uses the bundled embedded store, and exits by itself`, async (t) => {
     const scene = new Scene(t)
     const text = `(async () => {
       const { createNode } = ${load}
@@ -23,7 +23,7 @@ for (const [type, load] of [
     t.like(await program.ended(), { code: 0, signal: null })
   })
 
-test('the program beside the command opens a store', async (t) => {
+test("the CLI bundle's lmdb-process.js opens a store", async (t) => {
   const scene = new Scene(t)
   const settings = { dir: scene.dir, history: { revisions: 1, bytes: 1 } }
   const command = [process.execPath, 'dist/command/lmdb-process.js', JSON.stringify(settings)]

@@ -7,7 +7,7 @@ import * as records from '../../../src/integrations/lmdb/records.ts'
 import { followed } from '../../features/store/engine-suite.ts'
 import { get, MS, put, refusal, Scene } from './scene.ts'
 
-test('a file that is cut, empty or garbage is reported, and a sound one opens again', async (t) => {
+test('a truncated, empty or garbage data file gives STORE_DAMAGED, and a restored one opens again', async (t) => {
   const scene = new Scene(t)
   await scene.fill({ a: '1', large: 'v'.repeat(100_000), b: '2' })
   const sound = readFileSync(scene.file())
@@ -24,7 +24,7 @@ test('a file that is cut, empty or garbage is reported, and a sound one opens ag
   t.is(await get(engine, 'b'), '2')
 })
 
-test('a damaged mutex is not taken for a damaged store, and is made again', async (t) => {
+test('a corrupt mutex.mdb gives STORE_FAILED instead of STORE_DAMAGED, and is recreated once deleted', async (t) => {
   const scene = new Scene(t)
   await scene.fill({ a: '1' })
   writeFileSync(scene.file('mutex.mdb'), Buffer.alloc(8192))
@@ -34,7 +34,7 @@ test('a damaged mutex is not taken for a damaged store, and is made again', asyn
   t.is(await get(engine, 'a'), '1')
 })
 
-test('damage to a value, a header or the log stays with its key', async (t) => {
+test('corruption of a value, header or log record affects only its own key', async (t) => {
   const scene = new Scene(t)
   await scene.fill({ a: 'first value', b: 'second value', c: 'third value' })
   scene.flip('first value')
@@ -52,7 +52,7 @@ test('damage to a value, a header or the log stays with its key', async (t) => {
   t.is(await get(engine, 'b'), 'new')
 })
 
-test('a record of the log or the head reads back, but not with a flipped bit or a missing end', (t) => {
+test('log and head records round-trip, and decode to undefined if truncated or a bit is flipped', (t) => {
   const key = fc.string({ unit: 'grapheme' })
   const value = fc.uint8Array({ minLength: 1 }).map((bytes) => Buffer.from(bytes))
   const write = fc.record({ key, value }, { requiredKeys: ['key'], noNullPrototype: true })

@@ -11,7 +11,7 @@ import { get, LMDB, put, refusal, Scene, skipsUnless } from './scene.ts'
 const MOUNT = ['unshare', '-m', 'mount', '-t', 'tmpfs', 'none', '/mnt']
 const contents = (dir) => fs.readdirSync(dir).map((name) => [name, fs.readFileSync(join(dir, name), 'hex')])
 
-test('a path that is a file is refused, and then becomes a folder for its owner only', async (t) => {
+test('a store path that is a file gives STORE_FAILED; once it is removed, a 0700 folder is created', async (t) => {
   const scene = new Scene(t)
   fs.writeFileSync(scene.dir, 'mine')
   const engine = scene.connect()
@@ -22,7 +22,7 @@ test('a path that is a file is refused, and then becomes a folder for its owner 
   t.deepEqual(modes, [0o700, 0o600])
 })
 
-test('the data of another program and a newer format are not touched', async (t) => {
+test("a folder with another program's data or a newer format gives STORE_FAILED and is not modified", async (t) => {
   const scene = new Scene(t)
   const foreign = `require(${JSON.stringify(LMDB)}).open(process.argv[1], { noSubdir: false }).putSync('a', 1)`
   await scene.start([process.execPath, '-e', foreign, scene.dir]).ended()
@@ -37,7 +37,7 @@ test('the data of another program and a newer format are not touched', async (t)
   await check(/has format 2.*update zmqnet/)
 })
 
-test('without the package lmdb, the error has the command that installs it', async (t) => {
+test('without the package lmdb, STORE_FAILED names the npm install command', async (t) => {
   const scene = new Scene(t)
   for (const part of ['errors.js', 'base', 'state', 'integrations/lmdb', 'integrations/request-batcher.js'])
     fs.cpSync(new URL(`../../../src/${part}`, import.meta.url), join(scene.root, part), { recursive: true })
@@ -59,7 +59,7 @@ test('without the package lmdb, the error has the command that installs it', asy
   t.true((await put(engine, 'a', '1')).ok)
 })
 
-test('a full disk refuses writes, loses nothing, and still reads, also after a new start', async (t) => {
+test('on a full disk, writes fail with STORE_FAILED, and no data is lost or becomes unreadable', async (t) => {
   if (skipsUnless(t, ...MOUNT)) return
   const scene = new Scene(t)
   const mount = await scene.smallDisk('size=2m')
@@ -78,7 +78,7 @@ test('a full disk refuses writes, loses nothing, and still reads, also after a n
   for (let index = 0; index < count; index++) t.is(await get(other, `${index}`), value)
 })
 
-test('a store is not made on a full disk, and not opened on a read-only one', async (t) => {
+test('creating a store on a full disk, or opening one on a read-only disk, fails with STORE_FAILED', async (t) => {
   if (skipsUnless(t, ...MOUNT)) return
   const scene = new Scene(t)
   const mount = await scene.smallDisk('size=12k')
@@ -92,7 +92,7 @@ test('a store is not made on a full disk, and not opened on a read-only one', as
   t.is(await get(engine, 'a'), '1')
 })
 
-test('a user who may not write is told so', async (t) => {
+test('a put without write permission on the data file fails with STORE_FAILED and "not-sent"', async (t) => {
   // In a namespace of its own, root has only the rights of an owner.
   const prefix = process.getuid() === 0 ? ['unshare', '-U'] : ['env']
   if (skipsUnless(t, ...prefix, 'true')) return
@@ -103,7 +103,7 @@ test('a user who may not write is told so', async (t) => {
   t.regex(await program.line(), /^STORE_FAILED not-sent this user may not write to/)
 })
 
-test('a folder that is taken away or replaced takes no writes, until it is back', async (t) => {
+test('writes fail with STORE_FAILED while the folder is moved or replaced, and the original reopens', async (t) => {
   const [scene, other] = [new Scene(t), new Scene(t)]
   const engine = scene.connect()
   await Promise.all([put(engine, 'a', '1'), other.fill({ a: 'x', b: 'x', c: 'x' })])

@@ -22,18 +22,21 @@ async function countFollowed(engine, last) {
   }
 }
 
-test.serial('a full batch of the largest transactions commits, and a watch catches up with it', async (t) => {
-  const scene = new Scene(t)
-  const engine = scene.connect()
-  // A key with a lifetime has a second record.
-  const conditions = many(2 * MAX_KEYS, (index) => ({ key: `c/${index}`, revision: 0 }))
-  const writes = many(2 * MAX_KEYS, (index) => ({ key: keyOf(index), value }))
-  const results = await Promise.all(many(REQUESTS, () => engine.commit({ conditions, writes }, MS)))
-  t.deepEqual(results.at(-1), { ok: true, revision: REQUESTS })
-  t.is(await countFollowed(scene.connect(), REQUESTS), REQUESTS * writes.length)
-})
+test.serial(
+  'a full batch of maximum-size transactions commits, and follow() yields all of its writes',
+  async (t) => {
+    const scene = new Scene(t)
+    const engine = scene.connect()
+    // A key with a lifetime has a second record.
+    const conditions = many(2 * MAX_KEYS, (index) => ({ key: `c/${index}`, revision: 0 }))
+    const writes = many(2 * MAX_KEYS, (index) => ({ key: keyOf(index), value }))
+    const results = await Promise.all(many(REQUESTS, () => engine.commit({ conditions, writes }, MS)))
+    t.deepEqual(results.at(-1), { ok: true, revision: REQUESTS })
+    t.is(await countFollowed(scene.connect(), REQUESTS), REQUESTS * writes.length)
+  },
+)
 
-test.serial('the largest pages arrive whole, also when they fill the answer to a batch', async (t) => {
+test.serial('40 concurrent reads of MAX_LIST entries each return a complete page', async (t) => {
   const engine = new Scene(t).connect()
   const writes = many(MAX_LIST, (index) => ({ key: keyOf(index), value }))
   await engine.commit({ conditions: [], writes }, MS)

@@ -5,7 +5,7 @@ import test from 'ava'
 import { followed } from '../../features/store/engine-suite.ts'
 import { get, MS, put, Scene } from './scene.ts'
 
-test('the history is gone beyond its count and its bytes', async (t) => {
+test('follow() yields "gone" for revisions beyond the history\'s count or byte limit', async (t) => {
   const engine = new Scene(t).connect({ revisions: 3, bytes: 1000 })
   for (const value of '12345') await put(engine, 'a', value)
   t.is(await followed(engine, 1, 5), 'gone')
@@ -16,7 +16,7 @@ test('the history is gone beyond its count and its bytes', async (t) => {
   t.is(await followed(engine, 8, 9), 'gone')
 })
 
-test('a store without a log keeps values of 1 MiB, and answers many large reads at once', async (t) => {
+test('a store with no history keeps 1 MiB values, and serves ten concurrent reads of one', async (t) => {
   const engine = new Scene(t).connect({ revisions: 0, bytes: 0 })
   const value = 'v'.repeat(2 ** 20)
   await put(engine, 'a', value)
@@ -25,7 +25,7 @@ test('a store without a log keeps values of 1 MiB, and answers many large reads 
   t.is(await followed(engine, 0, 1), 'gone')
 })
 
-test('a follower can begin among commits that shared a sync, and the file stops growing', async (t) => {
+test("follow() can start in the middle of a batch of commits, and the data file's size stays bounded", async (t) => {
   const scene = new Scene(t)
   const engine = scene.connect({ revisions: 100, bytes: 2 ** 20 })
   const round = () => Promise.all([...'abcdefghij'].map((key) => put(engine, key, key.repeat(5000))))

@@ -14,7 +14,7 @@ function clockAt(monotonicMs, wallMs, { boot = 'first', id = 'ours' } = {}) {
   return clockOf({ boot, id, monotonicMs: () => monotonicMs, wallMs: () => wallMs })
 }
 
-test('P10: the age of a stamp is the least that the clocks prove', (t) => {
+test("P10: ageOf returns a safe lower bound for a timestamp's age after clock jumps and reboots", (t) => {
   const stamp = clockAt(5000, 100_000).stamp()
   t.is(clockAt(8000, 103_000).ageOf(stamp), 3000)
   t.is(clockAt(8000, 900_000).ageOf(stamp), 3000, 'the wall clock has jumped ahead')
@@ -26,7 +26,7 @@ test('P10: the age of a stamp is the least that the clocks prove', (t) => {
   t.is(clockAt(8000, 103_000).ageOf(Uint8Array.of(0)), 0, 'a renewal of 0.3')
 })
 
-test('P10: who opens the store and asks once gets a lock only when its ttl is over', async (t) => {
+test("P10: after a store restart, lock() with wait: 0 succeeds only if the previous holder's ttl is over", async (t) => {
   if (thisMachine() === undefined) return skip(t, 'only Linux names its boot')
   const folder = temporaryFolder(t)
   const peers = await peersOf(['keeper'])

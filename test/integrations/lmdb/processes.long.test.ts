@@ -27,7 +27,7 @@ const COUNTER = `for (;;) {
   if (ok) say(count)
 }`
 
-test('processes that count and are killed lose no confirmed write, and confirm none twice', async (t) => {
+test('killing processes that increment a shared counter loses or duplicates no acknowledged write', async (t) => {
   const scene = new Scene(t)
   const confirmed = []
   const live = async (writes) => {
@@ -48,7 +48,7 @@ test('processes that count and are killed lose no confirmed write, and confirm n
   t.deepEqual((await followed(engine, 0, revision)).slice(0, revision - 1), expected)
 })
 
-test('beside a frozen writer, reads go on, and a commit past its deadline is never begun', async (t) => {
+test('while another writer is frozen, reads work, and a commit past its deadline is never applied', async (t) => {
   const scene = new Scene(t)
   const [engine, closing] = [scene.connect(), scene.connect()]
   await Promise.all([put(engine, 'a', '1'), get(closing, 'a')])
@@ -64,7 +64,7 @@ test('beside a frozen writer, reads go on, and a commit past its deadline is nev
   t.like(await put(engine, 'b', '1'), { revision: 2 })
 })
 
-test('nobody commits while a process opens the store, because LMDB would undo that commit', async (t) => {
+test('commits are blocked while another process opens the store, because LMDB would undo them', async (t) => {
   const scene = new Scene(t)
   const engine = scene.connect()
   await put(engine, 'a', '1')
@@ -75,7 +75,7 @@ test('nobody commits while a process opens the store, because LMDB would undo th
   t.like(await put(engine, 'b', '1'), { revision: 2 })
 })
 
-test('beside a frozen writer, a program ends in each way, and its LMDB process with it', async (t) => {
+test('while another writer is frozen, the LMDB child process ends however its parent exits', async (t) => {
   if (skipsUnless(t, ...CHILDREN)) return
   const scene = new Scene(t)
   await scene.fill({ a: '1' })
@@ -94,7 +94,7 @@ test('beside a frozen writer, a program ends in each way, and its LMDB process w
   await Promise.all(endings.map(check))
 })
 
-test("the LMDB process gets only Yarn's hooks, and its error has the end of its stderr", async (t) => {
+test("the LMDB process inherits only Yarn's hooks from NODE_OPTIONS, and its error quotes its stderr", async (t) => {
   if (skipsUnless(t, ...CHILDREN)) return
   const body = `process.env.NODE_OPTIONS = '-r /no/other.js --require "/no/my app/.pnp.cjs"'
     await put(engine, 'a', '1').catch(sayFault)`
@@ -102,7 +102,7 @@ test("the LMDB process gets only Yarn's hooks, and its error has the end of its 
   t.regex(line, /ended with code 1 \(stderr: .*Cannot find module '\/no\/my app\/\.pnp\.cjs'/)
 })
 
-test('the LMDB process outlasts signals, ignores NODE_OPTIONS, and is replaced after a kill', async (t) => {
+test('the LMDB process ignores SIGTERM, SIGINT, SIGHUP and NODE_OPTIONS, and is replaced after SIGKILL', async (t) => {
   if (skipsUnless(t, ...CHILDREN)) return
   const scene = new Scene(t)
   const body = `process.env.NODE_OPTIONS = '--require /no/such/hook.js'
@@ -124,7 +124,7 @@ test('the LMDB process outlasts signals, ignores NODE_OPTIONS, and is replaced a
   t.regex(await interrupt(), /^[34]$/)
 })
 
-test('a store that is still opening says so, and does not blame the disk', async (t) => {
+test('a put that times out while the store opens reports "is still opening", not a disk problem', async (t) => {
   await refusal(
     t,
     put(new Scene(t).connect(), 'a', '1', 1),

@@ -4,7 +4,7 @@ import test from 'ava'
 import { planCluster } from '../../../src/cli/cluster/processes.ts'
 import { LmdbChildProcess } from '../../../src/integrations/lmdb/child.ts'
 
-test('another runtime is refused before anything is written', (t) => {
+test('LmdbChildProcess throws on Bun and Deno, because only Node.js can open the store', (t) => {
   for (const name of ['bun', 'deno']) {
     process.versions[name] = '1'
     const fault = t.throws(() => new LmdbChildProcess({ dir: 'shop' }, () => {}), { any: true })
@@ -13,7 +13,7 @@ test('another runtime is refused before anything is written', (t) => {
   }
 })
 
-test.serial('a single executable is refused too, because it would start itself', async (t) => {
+test.serial('LmdbChildProcess and planCluster throw in a single executable application', async (t) => {
   const sea = process.getBuiltinModule('node:sea')
   const { isSea } = sea
   sea.isSea = () => true

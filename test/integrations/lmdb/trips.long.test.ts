@@ -25,7 +25,7 @@ async function opened(t, scene) {
   return { engine, child: children.find(({ spawnargs }) => spawnargs.join().includes(scene.root)) }
 }
 
-test('a write makes one trip to the LMDB process, also when it fails or changes nothing', async (t) => {
+test('a commit takes one round trip to the LMDB process, even if it fails or changes nothing', async (t) => {
   const { engine, child } = await opened(t, new Scene(t))
   const startedAt = performance.now()
   const reports = { [WRITES_DESCRIPTOR]: 0, [READS_DESCRIPTOR]: 0 }
@@ -64,7 +64,7 @@ test('two engines that write in one folder each follow all revisions in order', 
   t.deepEqual(await Promise.all(seen), [written, written])
 })
 
-test("the LMDB process reports another's commit after its own ones", async (t) => {
+test('the LMDB process sends "changed" for another engine\'s commit, not for its own', async (t) => {
   const scene = new Scene(t)
   const { engine, child } = await opened(t, scene)
   const changed = new Promise((resolve) =>
@@ -75,7 +75,7 @@ test("the LMDB process reports another's commit after its own ones", async (t) =
   t.deepEqual(await changed, { kind: 'changed', revision: 3 })
 })
 
-test('a commit whose answer is lost with the LMDB process is followed and read', async (t) => {
+test('a commit whose reply is lost when the LMDB process dies is still seen by read() and follow()', async (t) => {
   const scene = new Scene(t)
   const { engine, child } = await opened(t, scene)
   const lost = new Promise((resolve) =>
@@ -95,7 +95,7 @@ test('a commit whose answer is lost with the LMDB process is followed and read',
   )
 })
 
-test('after a restore under an open engine, a follower gets no lost commit', async (t) => {
+test('after the folder is replaced by an older copy, follow() fails instead of yielding a lost commit', async (t) => {
   const scene = new Scene(t)
   const { engine } = await opened(t, scene)
   cpSync(scene.dir, `${scene.dir}.old`, { recursive: true })

@@ -35,7 +35,7 @@ const BAD: readonly (readonly [RegExp, ...Buffer[]])[] = [
   [/too long/, hello('w'), packet(0xc0, [0])],
 ]
 
-test('each bad packet ends its connection with a reason, and the other devices go on', async (t) => {
+test('each invalid packet closes only its own connection, with a reported reason', async (t) => {
   const alpha = await oneEndpoint(t, { topics: 'home/#' })
   const { client, got } = await subscriber(t, alpha)
   await Promise.all(
@@ -49,7 +49,7 @@ test('each bad packet ends its connection with a reason, and the other devices g
   await alpha.log.first(/^warn MQTT device "j" at 127.0.0.1:\d+: it may not publish on "home/)
 })
 
-test('a forbidden message is acknowledged in its turn, dropped and logged, and the device goes on', async (t) => {
+test('a forbidden PUBLISH is acknowledged in order, dropped and reported, and the device stays connected', async (t) => {
   const alpha = await oneEndpoint(t, { topics: 'home/#' })
   const seen = await alpha.node.subscribe('#')
   const messages = [
@@ -74,7 +74,7 @@ test('one session can have 8,000 subscriptions', async (t) => {
   await t.notThrowsAsync(raw.has(packet(0x30, 'home/7999', [120]).toString('hex')))
 })
 
-test('a subscription to $ topics or outside of the topics is refused, and the device stays', async (t) => {
+test('SUBACK refuses $ topics, topics that are not served and excess filters, without disconnecting', async (t) => {
   const alpha = await oneEndpoint(t, { topics: 'home/#', limits: { allSubscriptions: 2 } })
   await alpha.node.publish('office', 1, { retain: true })
   await alpha.node.publish('home/\n', 1, { retain: true })
@@ -88,7 +88,7 @@ test('a subscription to $ topics or outside of the topics is refused, and the de
 })
 
 for (const scheme of ['mqtt', 'ws'])
-  test(`silent connections to ${scheme}:// end, and make room for a device`, async (t) => {
+  test(`${scheme}:// connections that send no CONNECT are closed, and do not keep a device out`, async (t) => {
     const listen = [`${scheme}://127.0.0.1:0`]
     const alpha = await oneEndpoint(t, { listen, limits: { strangers: 2, connectMs: 3000 } })
     const silent = [1, 2, 3].map(() => new Raw(t, alpha.port))
@@ -100,7 +100,7 @@ for (const scheme of ['mqtt', 'ws'])
   })
 
 for (const qos of [0, 1])
-  test(`a device that never reads QoS ${qos} is disconnected, and another gets everything`, async (t) => {
+  test(`a device that never reads its QoS ${qos} messages is disconnected, and another gets all of them`, async (t) => {
     const alpha = await oneEndpoint(t, { limits: { queueBytes: 8_000_000, stalledMs: 3000 } })
     const deaf = new Raw(t, alpha.port, hello('deaf'), packet(0x82, [0, 1], 't', [qos]))
     await deaf.has('9003')
@@ -115,7 +115,7 @@ for (const qos of [0, 1])
     t.true(alpha.counts().dropped > 0)
   })
 
-test('the queue of an absent device keeps the newest messages, and counts the others', async (t) => {
+test("an offline device's full queue keeps the newest messages, and counts the others as dropped", async (t) => {
   const alpha = await oneEndpoint(t, { limits: { queueBytes: 2500 } })
   await (await subscriber(t, alpha, { clientId: 'a', clean: false })).client.endAsync()
   await until(() => alpha.counts().devices === 0, 'it has left')
@@ -129,7 +129,7 @@ test('the queue of an absent device keeps the newest messages, and counts the ot
   )
 })
 
-test('devices and absent sessions have limits, and sessions expire', async (t) => {
+test('the endpoint limits connected devices and offline sessions, and expires sessions after sessionMs', async (t) => {
   const alpha = await oneEndpoint(t, { limits: { devices: 1, absentSessions: 1, sessionMs: 3000 } })
   for (const clientId of ['a', 'b']) {
     const { client } = await device(t, alpha, { clientId, clean: false })
@@ -142,7 +142,7 @@ test('devices and absent sessions have limits, and sessions expire', async (t) =
   t.false((await device(t, alpha, { clientId: 'b', clean: false })).isPresent)
 })
 
-test('the framing of MQTT finds the first packet that is too large, however the bytes are cut', (t) => {
+test('PacketFramer detects the first oversized packet, however the bytes are chunked', (t) => {
   const sizes = fc.array(fc.nat(400), { maxLength: 6 })
   const property = fc.property(sizes, fc.integer({ min: 1, max: 50 }), (lengths, step) => {
     const bytes = Buffer.concat([
@@ -156,7 +156,7 @@ test('the framing of MQTT finds the first packet that is too large, however the 
   t.notThrows(() => fc.assert(property, { seed: 35 }))
 })
 
-test('covers and overlaps agree with the topics that two filters match', (t) => {
+test('covers() and overlaps() agree with the sets of topics that two filters match', (t) => {
   const longer = (starts: string[], levels: string[]) => starts.flatMap((a) => levels.map((b) => `${a}/${b}`))
   const all = (levels: string[], depth: number): string[] =>
     depth === 1 ? levels : [...levels, ...longer(all(levels, depth - 1), levels)]

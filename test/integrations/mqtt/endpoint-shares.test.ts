@@ -24,7 +24,7 @@ async function mute(t, { port }) {
   return raw
 }
 
-test('Q10: devices of both versions at two nodes share the messages, at QoS 1 and without values', async (t) => {
+test('Q10: MQTT 3.1.1 and 5 devices on two nodes share a subscription, at QoS 1, without retained values', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await alpha.node.publish('jobs/old', 'kept', { retain: true, until: 'all' })
   const members = [await device(t, alpha), await device(t, bravo, { protocolVersion: 5 })]
@@ -39,7 +39,7 @@ test('Q10: devices of both versions at two nodes share the messages, at QoS 1 an
 })
 
 for (const how of ['disconnects', 'stalls'])
-  test(`Q10: the open messages of a device that ${how} go to another, and leave its session`, async (t) => {
+  test(`Q10: unacknowledged shared messages of a device that ${how} move to another device for good`, async (t) => {
     const [alpha, bravo] = await twoEndpoints(t, how === 'stalls' ? { limits: { stalledMs: 1000 } } : {})
     const raw = await mute(t, alpha)
     // In one turn, so that the device has all three before it counts as stalled.
@@ -53,7 +53,7 @@ for (const how of ['disconnects', 'stalls'])
     t.is(back.hex, '20020100d000')
   })
 
-test('Q10: a device takes no messages from a program whose group the endpoint does not name', async (t) => {
+test('Q10: a $share group is separate from the mesh group of the same name, unless listed in groups', async (t) => {
   const alpha = await oneEndpoint(t)
   const { got } = await subscriber(t, alpha, JOBS)
   const handled = []
@@ -64,7 +64,7 @@ test('Q10: a device takes no messages from a program whose group the endpoint do
   t.deepEqual(sorted(await got(20)), numbers(20))
 })
 
-test('Q10: a named group is shared with programs, and keeps their order beside an older device', async (t) => {
+test('Q10: a group listed in groups is shared by devices and node.subscribe, and honors orderBy', async (t) => {
   const alpha = await oneEndpoint(t, { groups: ['g'] })
   const raw = await mute(t, alpha)
   await alpha.node.publish('jobs/a', '0')
@@ -78,7 +78,7 @@ test('Q10: a named group is shared with programs, and keeps their order beside a
   t.deepEqual(handled, ['0', '1'])
 })
 
-test('Q10: the rights and the topics of the endpoint must cover the filter, and names have a limit', async (t) => {
+test('Q10: SUBACK refuses a shared subscription that is forbidden, malformed or beyond sharedBytes', async (t) => {
   const user = { name: 'u', hash: await hashPassword('secret'), subscribe: ['hall/jobs/+', 'office/#'] }
   const options = { topics: 'hall/#', groups: ['named'], limits: { sharedBytes: 50 } }
   const alpha = await oneEndpoint(t, { ...options, users: { version: 1, users: [user] } })
@@ -90,7 +90,7 @@ test('Q10: the rights and the topics of the endpoint must cover the filter, and 
   t.deepEqual(await codes('b/hall/jobs/+'), [1])
 })
 
-test('Q10: a user who fills the limit of shared subscriptions leaves room for others', async (t) => {
+test('Q10: a user who exhausts the shared subscription quota leaves capacity for other users', async (t) => {
   const hash = await hashPassword('secret')
   const users = { version: 1, users: ['a', 'b'].map((name) => ({ name, hash })) }
   const alpha = await oneEndpoint(t, { users })
@@ -116,7 +116,7 @@ test('Q10: a user who fills the limit of shared subscriptions leaves room for ot
   t.throws(() => keep('16'), { message: /more than 8 KiB/ })
 })
 
-test('Q10: a keeper of a name follows the shared subscription of a device that is away', async (t) => {
+test('Q10: keepFor with only a group name covers the shared subscription of an offline device', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t, { groups: ['g'] })
   await sleeper(t, alpha, JOBS)
   bravo.node.keepFor({ group: 'g' })
@@ -126,7 +126,7 @@ test('Q10: a keeper of a name follows the shared subscription of a device that i
 })
 
 for (const how of ['wakes at another node', 'sleeps through the end of its node'])
-  test(`Q10: the backlog waits for the only member, which ${how}`, async (t) => {
+  test(`Q10: a shared subscription's backlog is kept for its only device, which ${how}`, async (t) => {
     const [alpha, bravo] = await twoEndpoints(t)
     await sleeper(t, alpha, JOBS)
     if (how.startsWith('wakes')) await bravo.node.publish('jobs/a', 'before', { until: 'all' })
@@ -156,7 +156,7 @@ test('Q10: a device finishes the backlog of its group while the only node closes
   t.deepEqual(sorted(await got(300)), numbers(300))
 })
 
-test('Q3: a closing node acknowledges no message that its group takes no more, and no later one', async (t) => {
+test('Q3: a closing node sends no PUBACK for a message that its group refuses, or for any later one', async (t) => {
   const { node, port } = await oneEndpoint(t)
   const [started, released] = [signal(), signal()]
   const work = () => {

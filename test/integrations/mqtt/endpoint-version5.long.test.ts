@@ -20,7 +20,7 @@ function delayed(id: string, willDelayInterval: number, sessionExpiryInterval = 
   return { ...V5, clientId: id, clean: false, will, properties: { sessionExpiryInterval } }
 }
 
-test('Q2: properties cross the mesh in their order, as headers that cannot be taken for others', async (t) => {
+test('Q2: MQTT 5 properties cross the mesh in order, as mqtt-* headers whose names cannot collide', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const seen = await bravo.node.subscribe('t')
   const old = await subscriber(t, bravo)
@@ -48,7 +48,7 @@ test('Q2: properties cross the mesh in their order, as headers that cannot be ta
   await reader.has(hex(packet(0x30, 't', [7, ...user('a', 'b'), 50])))
 })
 
-test('with mergeIdentifiers, one copy has those of all matches, except "no local" for an own message', async (t) => {
+test('with mergeIdentifiers, one copy has all matching subscription ids, except those that No Local excludes', async (t) => {
   const alpha = await oneEndpoint(t, { mergeIdentifiers: true })
   const subscriptions = [
     packet(0x82, [0, 1, 2, 11, 5], '#', [0]),
@@ -60,7 +60,7 @@ test('with mergeIdentifiers, one copy has those of all matches, except "no local
   await t.notThrowsAsync(raw.has(hex(packet(0x31, 't', [5, 11, 5, 11, 128, 1, 50]))))
 })
 
-test('retain handling gives the values always, to a new subscription, or never', async (t) => {
+test('Retain Handling 0, 1 and 2 send retained values always, only for a new subscription, or never', async (t) => {
   const alpha = await oneEndpoint(t)
   await alpha.node.publish('t', '1', { retain: true, until: 'all' })
   const { client, got } = await device(t, alpha, V5)
@@ -75,7 +75,7 @@ test('retain handling gives the values always, to a new subscription, or never',
   t.deepEqual(await got(3), ['t 1 q0 retained', 't 1 q0 retained', 'end  q0'])
 })
 
-test('sessions, waiting messages and retained values expire as their devices have asked', async (t) => {
+test('sessions, queued messages and retained values expire after the intervals that devices set', async (t) => {
   const alpha = await oneEndpoint(t)
   for (const [id, seconds] of [
     ['long', 200],
@@ -103,14 +103,14 @@ test('sessions, waiting messages and retained values expire as their devices hav
   t.regex(raw.hex, /310a0001620502/)
 })
 
-test('CONNACK has an assigned id, and a shorter session than the one that was asked for', async (t) => {
+test('CONNACK carries an assigned client id, and caps the requested Session Expiry Interval', async (t) => {
   const alpha = await oneEndpoint(t)
   const raw = new Raw(t, alpha.port, hello('', [0x11, 255, 255, 255, 255]))
   await raw.has('1100093a80')
   t.regex(raw.hex, new RegExp(`^20..0000.*220010120029${Buffer.from('auto-').toString('hex')}`))
 })
 
-test('Q5: a will waits for its delay or its session, and not at all when the last endpoint stops', async (t) => {
+test('Q5: a will is published after its delay or session expiry, or at once when the last endpoint closes', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const wills = await bravo.node.subscribe('status/+')
   const next = async () => (await wills.next()).value
@@ -136,7 +136,7 @@ test('Q5: a will waits for its delay or its session, and not at all when the las
   t.deepEqual([...last, (await next()).topic], ['status/stop', 'status/there', 'status/end'])
 })
 
-test('a device gets no more and no larger messages than it has stated, also when it comes back', async (t) => {
+test("the endpoint honors a device's Receive Maximum and Maximum Packet Size, also after a reconnect", async (t) => {
   const alpha = await oneEndpoint(t)
   const terms = (count: number) => hello('a', [...LASTING, 0x21, 0, count, 0x27, 0, 0, 0, 50])
   const first = new Raw(t, alpha.port, terms(2), packet(0x82, [0, 1, 0], 't', [1]))
@@ -152,7 +152,7 @@ test('a device gets no more and no larger messages than it has stated, also when
   await second.has(hex(packet(0x3a, 't', [0, 3, 0, 50]), packet(0x32, 't', [0, 4, 0, 51])))
 })
 
-test('refusals have reason codes, and the connection stays until the endpoint closes', async (t) => {
+test('refused requests get MQTT 5 reason codes, and the connection stays open until the endpoint closes', async (t) => {
   const alpha = await oneEndpoint(t, { topics: 'home/#' })
   const large = user('a', 'x'.repeat(5000))
   const raw = new Raw(
@@ -170,7 +170,7 @@ test('refusals have reason codes, and the connection stays until the endpoint cl
   await t.notThrowsAsync(raw.has('e0028b00'))
 })
 
-test('what is declined or malformed ends the connection with its reason code', async (t) => {
+test('an unsupported or malformed packet closes the connection with the matching reason code', async (t) => {
   const alpha = await oneEndpoint(t)
   const cases = [
     ['2003008c00', hello('a', [0x15, 0, 1, 97])],
@@ -187,7 +187,7 @@ test('what is declined or malformed ends the connection with its reason code', a
   }
 })
 
-test('Q1: a device gets one copy for each identifier, and one for its subscriptions without any', async (t) => {
+test('Q1: a device gets one copy per subscription identifier, and one for all subscriptions without one', async (t) => {
   const alpha = await oneEndpoint(t)
   const subscriptions = [
     packet(0x82, [0, 1, 2, 11, 5], '#', [0], '+/#', [0]),
@@ -204,7 +204,7 @@ test('Q1: a device gets one copy for each identifier, and one for its subscripti
   t.deepEqual(raw.hex.match(/30..000174(00|020b..)31/g).sort(), copies.sort())
 })
 
-test('a topic alias stands for its last topic, in one connection', async (t) => {
+test('a topic alias maps to the topic last set for it, and only within its connection', async (t) => {
   const alpha = await oneEndpoint(t)
   const { got } = await subscriber(t, alpha)
   const aliased = (topic: string) => packet(0x30, topic, [3, 0x23, 0, 16, 49])
@@ -214,7 +214,7 @@ test('a topic alias stands for its last topic, in one connection', async (t) => 
   await new Raw(t, alpha.port, hello('a'), packet(0x30, 'a', [3, 0x23, 0, 17, 49])).has('e0029400')
 })
 
-test('CONNACK and SUBACK keep to the packet size that a device has stated', async (t) => {
+test("CONNACK and SUBACK never exceed the device's Maximum Packet Size", async (t) => {
   const alpha = await oneEndpoint(t)
   const small = (id: string) => hello(id, [0x27, 0, 0, 0, 6])
   const subscriptions = [packet(0x82, [0, 1, 0], 'a', [0]), packet(0x82, [0, 2, 0], 'a', [0], 'b', [0])]
@@ -238,7 +238,7 @@ test('a CONNECT with bytes after its last field, or with a malformed will topic,
   }
 })
 
-test('the expiry of a program holds for devices, and expired messages leave a full queue first', async (t) => {
+test('the expiry option of publish() applies to devices, and a full queue drops expired messages first', async (t) => {
   const alpha = await oneEndpoint(t, { limits: { queueBytes: 5000 } })
   const first = new Raw(t, alpha.port, hello('a', LASTING), packet(0x82, [0, 1, 0], 't', [1]))
   await first.has('9004')

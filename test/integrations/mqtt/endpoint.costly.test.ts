@@ -32,7 +32,7 @@ import {
   twoEndpoints,
 } from './endpoint-scene.ts'
 
-test('Q1: each device gets a message once, in order, at the lower QoS, at both nodes', async (t) => {
+test('Q1: devices at both nodes get each message once, in order, at the lower of the two QoS levels', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const publisher = await device(t, alpha)
   const cases = [alpha, bravo].flatMap((at) => ([0, 1, 2] as const).map((qos) => ({ at, qos })))
@@ -52,7 +52,7 @@ test('Q1: each device gets a message once, in order, at the lower QoS, at both n
   t.deepEqual(alpha.counts(), { devices: 4, received: 9, sent: 27, refused: 0, dropped: 0, gaps: 0 })
 })
 
-test('Q2: programs get bytes, and devices get bytes, text or JSON with QoS 1', async (t) => {
+test('Q2: node.subscribe gets MQTT payloads as bytes, and devices get values as bytes, text or JSON', async (t) => {
   const alpha = await oneEndpoint(t)
   const { client, got } = await subscriber(t, alpha, { filter: 'out', qos: 2 })
   for (const value of [Buffer.from('raw'), 'ü', undefined, { on: true }, 1.5, null])
@@ -67,7 +67,7 @@ test('Q2: programs get bytes, and devices get bytes, text or JSON with QoS 1', a
   t.deepEqual((await messages.next()).value.value, Buffer.from([0, 255]))
 })
 
-test('Q3: PUBACK waits for the subscribing node, and messages in flight do not wait for each other', async (t) => {
+test('Q3: PUBACK waits until the subscribing node has the message, without blocking later packets', async (t) => {
   // A PUBACK does not wait for a dead node, so the stalled proxy must not make bravo one.
   const peers = await peersOf(['alpha', 'bravo'], { tickMs: PATIENT_TICK_MS })
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
@@ -94,7 +94,7 @@ test('Q3: PUBACK waits for the subscribing node, and messages in flight do not w
   t.deepEqual(await until(() => got.length === 3 && got, 'bravo has them'), ['1', '2', '3'])
 })
 
-test('Q3: a duplicate of QoS 2 is not published again, also on a new connection', async (t) => {
+test('Q3: a duplicate QoS 2 PUBLISH is not published again, even on a new connection', async (t) => {
   const alpha = await oneEndpoint(t)
   const { got } = await subscriber(t, alpha)
   const lasting = hello('a', { isClean: false })
@@ -108,7 +108,7 @@ test('Q3: a duplicate of QoS 2 is not published again, also on a new connection'
   t.deepEqual(await got(2), ['t 1 q1', 't 2 q1'])
 })
 
-test('Q3: a retained value that is refused is reported, and one that is not saved gets no PUBACK', async (t) => {
+test('Q3: a retained value that fails its schema is reported, and one that is not saved gets no PUBACK', async (t) => {
   const alpha = await oneEndpoint(t)
   alpha.node.defineTopic('t', {
     '~standard': { version: 1, validate: () => ({ issues: [{ message: 'no' }] }) },
@@ -123,7 +123,7 @@ test('Q3: a retained value that is refused is reported, and one that is not save
   t.deepEqual([refused.hex, unsaved.hex], ['2002000040020001', '20020000'])
 })
 
-test('Q3: a retained message of QoS 2 comes once, however often its saving fails', async (t) => {
+test('Q3: a retained QoS 2 message is delivered once, however often saving it to disk fails', async (t) => {
   const peers = await peersOf(['alpha'])
   const node = await startNode(t, { name: 'alpha', peers, stateDir: temporaryFolder(t) })
   const alpha = await serve(node, { persist: true, topics: 'full/#' })
@@ -150,7 +150,7 @@ test('Q3: a retained message of QoS 2 comes once, however often its saving fails
   t.deepEqual(await got(2), ['full/t 1 q2', 'full/end 2 q1'])
 })
 
-test('Q3: at the limit of retained values, a message is refused and the connection stays', async (t) => {
+test('Q3: at the limit of retained values, a retained PUBLISH is refused and the connection stays open', async (t) => {
   const alpha = await oneEndpoint(t)
   for (let index = 0; index < 16; index += 1)
     await alpha.node.publish(`big/${index}`, Buffer.alloc(4 * 2 ** 20 - 100), { retain: true })
@@ -164,7 +164,7 @@ test('Q3: at the limit of retained values, a message is refused and the connecti
   t.true(old.client.connected && recent.client.connected)
 })
 
-test('Q3: a disk that fails is excused and reported when another one has the value', async (t) => {
+test('Q3: a retained value that one disk fails to save is reported, but acknowledged if another saved it', async (t) => {
   const peers = await peersOf(['alpha'])
   const node = await startNode(t, { name: 'alpha', peers, stateDir: temporaryFolder(t) })
   const alpha = await serve(node, { persist: true })
@@ -181,7 +181,7 @@ test('Q3: a disk that fails is excused and reported when another one has the val
   t.false(raw.hex.includes('40020003'))
 })
 
-test('Q5: retained messages are those of the mesh, with the flag only on subscribe', async (t) => {
+test("Q5: devices share the mesh's retained values, and see the retain flag only when they subscribe", async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const { client } = await device(t, alpha)
   await client.publishAsync('lamp', 'ON', { qos: 1, retain: true })
@@ -193,7 +193,7 @@ test('Q5: retained messages are those of the mesh, with the flag only on subscri
   t.is(await bravo.node.retained('lamp'), undefined)
 })
 
-test('Q5: after a superseded message, the winning value comes again as news', async (t) => {
+test('Q5: after a superseded retained message arrives late, devices get the winning value again', async (t) => {
   const peers = await peersOf(['alpha', 'bravo'], { tickMs: PATIENT_TICK_MS })
   const proxy = await TcpProxy.start(t, portOf(peers, 'bravo'))
   const nodes = await Promise.all([
@@ -212,7 +212,7 @@ test('Q5: after a superseded message, the winning value comes again as news', as
   t.deepEqual(await alpha.got(2), ['door open q2', 'door closed q2'])
 })
 
-test('Q5: a late value keeps its retain flag for a subscription that has not had the one before', async (t) => {
+test('Q5: a replicated retained value has the retain flag only if the device has not seen an earlier one', async (t) => {
   const [{ node: writer }, bravo] = await twoEndpoints(t)
   await writer.publish('door', 'closed', { retain: true, until: 'all' })
   // From now on, bravo gets the values of alpha only as a holder, without their messages.
@@ -234,7 +234,7 @@ test('Q5: a late value keeps its retain flag for a subscription that has not had
   t.deepEqual([...(await events.got(2))].sort(), ['door open q1 retained', 'gate open q1 retained'])
 })
 
-test('a lasting session gets what it missed, and again what it has not acknowledged', async (t) => {
+test('a persistent session gets its missed QoS 1 messages, and unacknowledged ones again with DUP', async (t) => {
   const alpha = await oneEndpoint(t)
   const lasting = hello('a', { isClean: false })
   const first = new Raw(
@@ -263,7 +263,7 @@ test('a lasting session gets what it missed, and again what it has not acknowled
   t.false((await device(t, alpha, { clientId: 'a', clean: false })).isPresent)
 })
 
-test('a burst that is far larger than the queues arrives whole, at the pace of the device', async (t) => {
+test('a burst far larger than the queue limits is delivered completely, through backpressure', async (t) => {
   const limits = { queueBytes: 200_000, paceBytes: 10_000, paceMs: HANGS_MS, unconfirmedBytes: 50_000 }
   const [alpha, bravo] = await twoEndpoints(t, { limits: { ...limits, inFlight: 20 } })
   const { got } = await subscriber(t, bravo)
@@ -277,7 +277,7 @@ test('a burst that is far larger than the queues arrives whole, at the pace of t
   await until(() => raw.hex.length === 8 * 4001, 'all are acknowledged')
 })
 
-test('devices over TCP, TLS and WebSocket share the topics, also for a large message', async (t) => {
+test('devices on TCP, TLS, WebSocket and secure WebSocket exchange 3 MB messages', async (t) => {
   if (skipsWithout(t, 'openssl')) return
   const { cert, key, ca } = certificateIn(temporaryFolder(t))
   const listen = ['mqtt', 'mqtts', 'ws', 'wss'].map((scheme) => `${scheme}://127.0.0.1:0`)
@@ -292,7 +292,7 @@ test('devices over TCP, TLS and WebSocket share the topics, also for a large mes
   for (const { got } of devices) t.true((await got(4)).every((line) => line === `t ${text} q1`))
 })
 
-test('with an authority, a device needs its certificate', async (t) => {
+test('with tls.ca, a device must present a client certificate', async (t) => {
   if (skipsWithout(t, 'openssl')) return
   const folder = temporaryFolder(t)
   const [own, ofDevice] = [certificateIn(folder), certificateIn(folder, 'device')]
@@ -303,7 +303,7 @@ test('with an authority, a device needs its certificate', async (t) => {
   await device(t, alpha, { ca, cert: readFileSync(ofDevice.cert), key: readFileSync(ofDevice.key) })
 })
 
-test('Q6: a web page of another host cannot use an endpoint without users', async (t) => {
+test('Q6: an endpoint without users refuses a WebSocket from a foreign origin, unless anonymous is set', async (t) => {
   const listen = ['ws://127.0.0.1:0/mqtt']
   const [closed, open] = await Promise.all([
     oneEndpoint(t, { listen }),
@@ -316,7 +316,7 @@ test('Q6: a web page of another host cannot use an endpoint without users', asyn
   await device(t, open, foreign)
 })
 
-test('wrong options are refused together, and a node can serve again after a failure or a close', async (t) => {
+test('serveMqtt reports all invalid options at once, and works again after a failure or close()', async (t) => {
   const alpha = await oneEndpoint(t)
   const wrong = { listen: ['mqtts://0.0.0.0:1', 'tcp://x'], topics: 'a/#/b' }
   const { message } = await errorOf(t, serveMqtt(alpha.node, wrong))

@@ -9,7 +9,7 @@ import { connectAsync } from 'mqtt'
 import { Example } from '../../support/example.ts'
 import { peersOf, temporaryFolder, until } from '../../support/mesh.ts'
 
-test('the home goes on when the hub with its rule is killed, and remembers the lamp when both were', async (t) => {
+test("the MQTT guide's example fails over when a hub is killed, and keeps its state when both are", async (t) => {
   const folder = temporaryFolder(t)
   writeFileSync(
     join(folder, 'peers.json'),

@@ -13,7 +13,7 @@ import { brokerTest, deviceAt, has, heardBy, lone, reportsOf } from './bridge/sc
 const lockOut = (node, value) =>
   Object.defineProperty(hostOf(node), 'lockedOut', { value, configurable: true })
 
-test('J13: devices get no acknowledgment, are disconnected, and are refused until the member is valid', async (t) => {
+test('J13: a node with an expired invitation sends devices no acks, disconnects them and refuses new ones', async (t) => {
   const node = await lone(t)
   const [url] = (await serveMqtt(node, { port: 0 })).urls
   const connect = () => connectAsync(url, { reconnectPeriod: 0 })
@@ -30,14 +30,17 @@ test('J13: devices get no acknowledgment, are disconnected, and are refused unti
   await (await connect()).endAsync()
 })
 
-brokerTest('J13: a bridge leaves messages at the broker until its member is valid', async (t) => {
-  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
-  await bridgeMqtt(node, broker.url, { topics: '#' })
-  const [heard, device, reports] = [await heardBy(node), await deviceAt(t, broker), reportsOf(node)]
-  lockOut(node, 'it has expired')
-  await device.say('meter', '1')
-  await until(() => reports.includes('it has expired'), 'the bridge waits')
-  t.deepEqual(heard, [])
-  lockOut(node, undefined)
-  await has(heard, 'meter 1')
-})
+brokerTest(
+  "J13: while its node's invitation is expired, a bridge leaves messages at the broker",
+  async (t) => {
+    const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+    await bridgeMqtt(node, broker.url, { topics: '#' })
+    const [heard, device, reports] = [await heardBy(node), await deviceAt(t, broker), reportsOf(node)]
+    lockOut(node, 'it has expired')
+    await device.say('meter', '1')
+    await until(() => reports.includes('it has expired'), 'the bridge waits')
+    t.deepEqual(heard, [])
+    lockOut(node, undefined)
+    await has(heard, 'meter 1')
+  },
+)

@@ -33,7 +33,7 @@ function scene() {
   return made
 }
 
-test('a freeze during the recovery from a short stall holds the input until the links reopen', async (t) => {
+test('StallRecovery holds input until the links reopen if a long stall follows a short one', async (t) => {
   const node = scene()
   // The second round shows that a finished recovery leaves nothing behind.
   for (let round = 0; round < 2; round++) {
@@ -50,7 +50,7 @@ test('a freeze during the recovery from a short stall holds the input until the 
   }
 })
 
-test('a node that keeps stalling still reads its input', async (t) => {
+test('StallRecovery stops holding input when the event loop stalls repeatedly', async (t) => {
   const node = scene()
   for (const ms of [2000, 2100, 2200, 2300]) {
     node.stall(ms)

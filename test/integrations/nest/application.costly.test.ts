@@ -56,7 +56,7 @@ async function scene(t, settings = {}) {
   return { sim, web, logged, options, settled, serve, hybrid, last, proxy: new ZmqnetClient(web) }
 }
 
-test.serial('a failed emit is logged, and half an emoji arrives as U+FFFD', async (t) => {
+test.serial('a failed emit() is logged, and a lone surrogate arrives as U+FFFD', async (t) => {
   const { sim, web, serve, logged, proxy } = await scene(t)
   const heard = []
   const note = (data, context) => void heard.push([data, context.getHeaders().get('tag')])
@@ -72,133 +72,157 @@ test.serial('a failed emit is logged, and half an emoji arrives as U+FFFD', asyn
   )
 })
 
-test.serial('an emit of a pattern in `until` fails without its group', async (t) => {
-  const { web, serve, last } = await scene(t)
-  const until = [{ pattern: { on: 'paid' }, group: 'mail' }]
-  const proxy = new ZmqnetClient(web, { until })
-  t.like(await last(proxy.emit({ on: 'paid' }, 1)), { code: 'NO_PROVIDER' })
-  t.is(await last(proxy.emit('other', 1)), undefined)
-  await serve('one', { paid: [EventPattern({ on: 'paid' }), () => {}] })
-  t.is(await last(proxy.emit({ on: 'paid' }, 1)), undefined)
-  t.throws(() => new ZmqnetClient(web, { until: ['paid'] }), { message: /a list of { pattern, group }/ })
-  t.throws(() => new ZmqnetClient(web, { until: [...until, ...until] }), { message: /twice/ })
-})
-
-test.serial("after a caller's timeout, a promise keeps its slot until it settles", async (t) => {
-  const { sim, web, serve, last } = await scene(t)
-  let starts = 0
-  const slow = () => sim.sleep(starts++ === 0 ? 90_000 : 1, 'one').then(() => 'done')
-  await serve('one', { slow: [MessagePattern('slow', { concurrency: 1 }), slow] })
-  const send = () => last(new ZmqnetClient(web, { deadline: 1000 }).send('slow', 0))
-  t.like(await send(), { code: 'TIMEOUT' })
-  await sim.run(70_000)
-  await send()
-  t.is(starts, 1)
-  await sim.run(20_000)
-  t.is(await send(), 'done')
-})
-
-test.serial("after a caller's timeout, an Observable gets 60 s, or the rest of the drain", async (t) => {
-  const { sim, web, serve, last, logged, settled } = await scene(t)
-  const steps = []
-  const step = (name) => () => void steps.push(name)
-  const debitMs = 5000
-  const app = await serve('one', {
-    pay: [MessagePattern('pay'), () => defer(() => sim.sleep(debitMs, 'one')).pipe(tap(step('credit')))],
-    hang: [MessagePattern('hang'), () => NEVER.pipe(tap({ unsubscribe: step('cut') }))],
-  })
-  const proxy = new ZmqnetClient(web, { deadline: 1000 })
-  for (const pattern of ['pay', 'hang']) proxy.send(pattern, 0).subscribe({ error() {} })
-  await sim.run(59_000)
-  t.deepEqual(steps, ['credit'])
-  await sim.run(4000)
-  t.deepEqual(steps, ['credit', 'cut'])
-  await last(proxy.send('hang', 0))
-  const closed = app.close()
-  await sim.run(19_000)
-  t.is(steps.length, 2)
-  await settled(closed)
-  t.deepEqual(steps, ['credit', 'cut', 'cut'])
-  t.regex(
-    logged.join('\n'),
-    /"hang" is cut off a minute after.*\n.*"hang" is cut off at the end of the drain/,
-  )
-})
-
-test.serial('the handlers of one event keep their groups, and other extras that differ warn', async (t) => {
-  const { sim, serve, logged, proxy } = await scene(t)
-  const heard = []
-  const handler = (name, extras) => [EventPattern('changed', extras), () => void heard.push(name)]
-  const methods = {
-    mail: handler('mail', { group: 'mail' }),
-    cache: handler('cache', { group: false }),
-    plain: handler('plain', { concurrency: 3 }),
-    audit: handler('audit', { queue: 'audit' }),
-  }
-  for (const name of ['one', 'two']) await serve(name, methods)
-  proxy.emit('changed', 1)
-  await sim.run(3000)
-  t.deepEqual(heard.sort(), ['audit', 'cache', 'cache', 'mail', 'plain'])
-  t.is(logged.filter((line) => /"changed" in the group "mail" differ/.test(line)).length, 2)
-  t.is(logged.length, 2)
-})
-
-test.serial('a later handler whose group is refused warns, and runs with the first', async (t) => {
-  const long = (count, tag) => [...Array(count).keys()].map((index) => `${tag}${index}`.padEnd(200, 'x'))
-  const cases = [
-    { events: ['bad'], extras: { group: 'audit', concurrency: 0 }, reason: /"bad".*"concurrency" must be/ },
-    { events: long(25, 'e'), reason: /"e\d+x+".*does not fit/ },
-    { events: long(15, 'e'), verbs: long(55, 'v'), reason: /"e\d+x+".*does not fit/ },
-  ]
-  for (const { events, verbs = [], extras = { group: 'audit' }, reason } of cases) {
-    const { sim, serve, logged, proxy } = await scene(t)
-    const heard = []
-    const methods = Object.fromEntries(verbs.map((verb) => [verb, [MessagePattern(verb), () => {}]]))
-    methods.first = [EventPattern(events), (event) => void heard.push(`first ${event}`)]
-    methods.later = [EventPattern(events, extras), (event) => void heard.push(`later ${event}`)]
-    await serve('one', methods)
-    for (const event of events) proxy.emit(event, event)
-    await sim.run(3000)
-    t.deepEqual(heard.sort(), events.flatMap((event) => [`first ${event}`, `later ${event}`]).sort())
-    t.regex(logged[0], reason)
-  }
-})
-
-test.serial('a valid prefetch reaches the group, and an invalid prefetch or until only warns', async (t) => {
-  const { sim, web, serve, logged } = await scene(t)
-  const prefetches = []
-  for (const node of [sim.node('one'), sim.node('two')]) {
-    const subscribe = node.subscribe.bind(node)
-    node.subscribe = (topic, onMessage, options) => {
-      prefetches.push(options.prefetch)
-      return subscribe(topic, onMessage, options)
-    }
-  }
-  const heard = []
-  const given = [MAX_SLOTS, undefined, MAX_SLOTS + 1, '10', null, { count: 1 }]
-  const handler = (prefetch, index) => [EventPattern(`e${index}`, { prefetch }), () => void heard.push(index)]
-  await serve('one', { ...given.map(handler) }, { group: 'mail', prefetch: 5 })
-  await serve('two', { only: handler(undefined, 6) }, { group: 'mail', prefetch: -1 })
-  const proxy = new ZmqnetClient(web, { until: 'all' })
-  for (const index of prefetches.keys()) proxy.emit(`e${index}`, 1)
-  await sim.run(3000)
-  t.deepEqual(prefetches, [MAX_SLOTS, 5, 5, 5, 5, 5, 0])
-  t.deepEqual(heard.sort(), [0, 1, 2, 3, 4, 5, 6])
-  t.is(logged.filter((line) => /"(prefetch|until)".* is ignored/.test(line)).length, 6)
-})
-
-test.serial('too many patterns fail the start with a cure for Nest, and leave no handler', async (t) => {
-  const { sim, serve } = await scene(t)
-  const patterns = [...Array(90).keys()].map((index) => `${index}`.padEnd(200, 'x'))
-  for (const [name, decorate] of Object.entries({ one: MessagePattern, two: EventPattern })) {
-    const methods = Object.fromEntries(patterns.map((each) => [each, [decorate(each), () => {}]]))
-    await t.throwsAsync(serve(name, methods), { message: /90 \w+ patterns.*split the controllers/ })
-    t.deepEqual(sim.node(name).members()[0].handles, [])
-  }
-})
+test.serial(
+  'emit() of a pattern listed in until fails with NO_PROVIDER while its group is absent',
+  async (t) => {
+    const { web, serve, last } = await scene(t)
+    const until = [{ pattern: { on: 'paid' }, group: 'mail' }]
+    const proxy = new ZmqnetClient(web, { until })
+    t.like(await last(proxy.emit({ on: 'paid' }, 1)), { code: 'NO_PROVIDER' })
+    t.is(await last(proxy.emit('other', 1)), undefined)
+    await serve('one', { paid: [EventPattern({ on: 'paid' }), () => {}] })
+    t.is(await last(proxy.emit({ on: 'paid' }, 1)), undefined)
+    t.throws(() => new ZmqnetClient(web, { until: ['paid'] }), { message: /a list of { pattern, group }/ })
+    t.throws(() => new ZmqnetClient(web, { until: [...until, ...until] }), { message: /twice/ })
+  },
+)
 
 test.serial(
-  'the status of a proxy follows the link of its node or client, and `on` reports it',
+  'after the caller times out, an async handler keeps its concurrency slot until it settles',
+  async (t) => {
+    const { sim, web, serve, last } = await scene(t)
+    let starts = 0
+    const slow = () => sim.sleep(starts++ === 0 ? 90_000 : 1, 'one').then(() => 'done')
+    await serve('one', { slow: [MessagePattern('slow', { concurrency: 1 }), slow] })
+    const send = () => last(new ZmqnetClient(web, { deadline: 1000 }).send('slow', 0))
+    t.like(await send(), { code: 'TIMEOUT' })
+    await sim.run(70_000)
+    await send()
+    t.is(starts, 1)
+    await sim.run(20_000)
+    t.is(await send(), 'done')
+  },
+)
+
+test.serial(
+  "after the caller times out, a handler's Observable is unsubscribed after 60 s or the drain",
+  async (t) => {
+    const { sim, web, serve, last, logged, settled } = await scene(t)
+    const steps = []
+    const step = (name) => () => void steps.push(name)
+    const debitMs = 5000
+    const app = await serve('one', {
+      pay: [MessagePattern('pay'), () => defer(() => sim.sleep(debitMs, 'one')).pipe(tap(step('credit')))],
+      hang: [MessagePattern('hang'), () => NEVER.pipe(tap({ unsubscribe: step('cut') }))],
+    })
+    const proxy = new ZmqnetClient(web, { deadline: 1000 })
+    for (const pattern of ['pay', 'hang']) proxy.send(pattern, 0).subscribe({ error() {} })
+    await sim.run(59_000)
+    t.deepEqual(steps, ['credit'])
+    await sim.run(4000)
+    t.deepEqual(steps, ['credit', 'cut'])
+    await last(proxy.send('hang', 0))
+    const closed = app.close()
+    await sim.run(19_000)
+    t.is(steps.length, 2)
+    await settled(closed)
+    t.deepEqual(steps, ['credit', 'cut', 'cut'])
+    t.regex(
+      logged.join('\n'),
+      /"hang" is cut off a minute after.*\n.*"hang" is cut off at the end of the drain/,
+    )
+  },
+)
+
+test.serial(
+  'several handlers of one event each keep their own group, and conflicting extras log a warning',
+  async (t) => {
+    const { sim, serve, logged, proxy } = await scene(t)
+    const heard = []
+    const handler = (name, extras) => [EventPattern('changed', extras), () => void heard.push(name)]
+    const methods = {
+      mail: handler('mail', { group: 'mail' }),
+      cache: handler('cache', { group: false }),
+      plain: handler('plain', { concurrency: 3 }),
+      audit: handler('audit', { queue: 'audit' }),
+    }
+    for (const name of ['one', 'two']) await serve(name, methods)
+    proxy.emit('changed', 1)
+    await sim.run(3000)
+    t.deepEqual(heard.sort(), ['audit', 'cache', 'cache', 'mail', 'plain'])
+    t.is(logged.filter((line) => /"changed" in the group "mail" differ/.test(line)).length, 2)
+    t.is(logged.length, 2)
+  },
+)
+
+test.serial(
+  'a second event handler whose group cannot be joined logs a warning, and runs with the first',
+  async (t) => {
+    const long = (count, tag) => [...Array(count).keys()].map((index) => `${tag}${index}`.padEnd(200, 'x'))
+    const cases = [
+      { events: ['bad'], extras: { group: 'audit', concurrency: 0 }, reason: /"bad".*"concurrency" must be/ },
+      { events: long(25, 'e'), reason: /"e\d+x+".*does not fit/ },
+      { events: long(15, 'e'), verbs: long(55, 'v'), reason: /"e\d+x+".*does not fit/ },
+    ]
+    for (const { events, verbs = [], extras = { group: 'audit' }, reason } of cases) {
+      const { sim, serve, logged, proxy } = await scene(t)
+      const heard = []
+      const methods = Object.fromEntries(verbs.map((verb) => [verb, [MessagePattern(verb), () => {}]]))
+      methods.first = [EventPattern(events), (event) => void heard.push(`first ${event}`)]
+      methods.later = [EventPattern(events, extras), (event) => void heard.push(`later ${event}`)]
+      await serve('one', methods)
+      for (const event of events) proxy.emit(event, event)
+      await sim.run(3000)
+      t.deepEqual(heard.sort(), events.flatMap((event) => [`first ${event}`, `later ${event}`]).sort())
+      t.regex(logged[0], reason)
+    }
+  },
+)
+
+test.serial(
+  'a valid prefetch is passed to subscribe(), and an invalid prefetch or until only logs a warning',
+  async (t) => {
+    const { sim, web, serve, logged } = await scene(t)
+    const prefetches = []
+    for (const node of [sim.node('one'), sim.node('two')]) {
+      const subscribe = node.subscribe.bind(node)
+      node.subscribe = (topic, onMessage, options) => {
+        prefetches.push(options.prefetch)
+        return subscribe(topic, onMessage, options)
+      }
+    }
+    const heard = []
+    const given = [MAX_SLOTS, undefined, MAX_SLOTS + 1, '10', null, { count: 1 }]
+    const handler = (prefetch, index) => [
+      EventPattern(`e${index}`, { prefetch }),
+      () => void heard.push(index),
+    ]
+    await serve('one', { ...given.map(handler) }, { group: 'mail', prefetch: 5 })
+    await serve('two', { only: handler(undefined, 6) }, { group: 'mail', prefetch: -1 })
+    const proxy = new ZmqnetClient(web, { until: 'all' })
+    for (const index of prefetches.keys()) proxy.emit(`e${index}`, 1)
+    await sim.run(3000)
+    t.deepEqual(prefetches, [MAX_SLOTS, 5, 5, 5, 5, 5, 0])
+    t.deepEqual(heard.sort(), [0, 1, 2, 3, 4, 5, 6])
+    t.is(logged.filter((line) => /"(prefetch|until)".* is ignored/.test(line)).length, 6)
+  },
+)
+
+test.serial(
+  'too many patterns fail the startup with advice to split the controllers, and leave no handler',
+  async (t) => {
+    const { sim, serve } = await scene(t)
+    const patterns = [...Array(90).keys()].map((index) => `${index}`.padEnd(200, 'x'))
+    for (const [name, decorate] of Object.entries({ one: MessagePattern, two: EventPattern })) {
+      const methods = Object.fromEntries(patterns.map((each) => [each, [decorate(each), () => {}]]))
+      await t.throwsAsync(serve(name, methods), { message: /90 \w+ patterns.*split the controllers/ })
+      t.deepEqual(sim.node(name).members()[0].handles, [])
+    }
+  },
+)
+
+test.serial(
+  "ZmqnetClient's status and on() events follow the connection of its node or client",
   async (t) => {
     const { sim, web, settled } = await scene(t, { nodes: ['web', 'one'] })
     const client = await sim.client('one')
@@ -240,47 +264,56 @@ function statusesOf(party) {
   return statuses
 }
 
-test.serial('the first member is connected while it serves patterns and has had no peer', async (t) => {
-  const { sim, web, serve, last, proxy } = await scene(t, { nodes: ['web'], seeds: ['web'] })
-  const [early, events] = [statusesOf(web), []]
-  for (const kind of ['connect', 'disconnect']) proxy.on(kind, () => events.push(kind))
-  await serve('web', {})
-  t.deepEqual(early, ['disconnected'])
-  await serve('web', SAME)
-  const late = statusesOf(web)
-  t.deepEqual([early, late, events], [['disconnected', 'connected'], ['connected'], []])
-  t.is(await last(proxy.send('same', 1)), 1)
-  await t.throwsAsync(new ZmqnetClient({ node: web, probe: true }).connect(), { code: 'NOT_SENT' })
-  // A client is no peer. With the delay, the greetings of a peer outlast a poll of the status.
-  await sim.client('web')
-  sim.setFaults({ delayMs: [300, 300] })
-  await sim.add('one')
-  await sim.run(5000)
-  t.deepEqual([late, events], [['connected'], ['connect']])
-  await sim.stop('one')
-  await sim.run(5000)
-  t.deepEqual([late, statusesOf(web)], [['connected', 'disconnected'], ['disconnected']])
-  t.deepEqual(events, ['connect', 'disconnect'])
-})
+test.serial(
+  'a mesh\'s first node has the status "connected" while it serves patterns and has never had a peer',
+  async (t) => {
+    const { sim, web, serve, last, proxy } = await scene(t, { nodes: ['web'], seeds: ['web'] })
+    const [early, events] = [statusesOf(web), []]
+    for (const kind of ['connect', 'disconnect']) proxy.on(kind, () => events.push(kind))
+    await serve('web', {})
+    t.deepEqual(early, ['disconnected'])
+    await serve('web', SAME)
+    const late = statusesOf(web)
+    t.deepEqual([early, late, events], [['disconnected', 'connected'], ['connected'], []])
+    t.is(await last(proxy.send('same', 1)), 1)
+    await t.throwsAsync(new ZmqnetClient({ node: web, probe: true }).connect(), { code: 'NOT_SENT' })
+    // A client is no peer. With the delay, the greetings of a peer outlast a poll of the status.
+    await sim.client('web')
+    sim.setFaults({ delayMs: [300, 300] })
+    await sim.add('one')
+    await sim.run(5000)
+    t.deepEqual([late, events], [['connected'], ['connect']])
+    await sim.stop('one')
+    await sim.run(5000)
+    t.deepEqual([late, statusesOf(web)], [['connected', 'disconnected'], ['disconnected']])
+    t.deepEqual(events, ['connect', 'disconnect'])
+  },
+)
 
-test.serial('a first member that serves only events is connected until it closes', async (t) => {
-  const { web, serve, settled } = await scene(t, { nodes: ['web'], seeds: ['web'] })
-  await serve('web', { note: [EventPattern('note'), () => {}] })
-  const statuses = statusesOf(web)
-  await settled(web.close())
-  t.deepEqual(statuses, ['connected', 'disconnected'])
-})
+test.serial(
+  'a mesh\'s first node that serves only events has the status "connected" until it closes',
+  async (t) => {
+    const { web, serve, settled } = await scene(t, { nodes: ['web'], seeds: ['web'] })
+    await serve('web', { note: [EventPattern('note'), () => {}] })
+    const statuses = statusesOf(web)
+    await settled(web.close())
+    t.deepEqual(statuses, ['connected', 'disconnected'])
+  },
+)
 
-test.serial('a member whose seed is unreachable is not connected, although it serves patterns', async (t) => {
-  const { sim, serve } = await scene(t, { nodes: ['web'], seeds: ['web'] })
-  sim.crash('web')
-  const statuses = statusesOf(await sim.add('one'))
-  await serve('one', SAME)
-  await sim.run(15_000)
-  t.deepEqual(statuses, ['disconnected'])
-})
+test.serial(
+  'a node whose seed is unreachable has the status "disconnected", even if it serves patterns',
+  async (t) => {
+    const { sim, serve } = await scene(t, { nodes: ['web'], seeds: ['web'] })
+    sim.crash('web')
+    const statuses = statusesOf(await sim.add('one'))
+    await serve('one', SAME)
+    await sim.run(15_000)
+    t.deepEqual(statuses, ['disconnected'])
+  },
+)
 
-test.serial('only the last proxy closes a shared node', async (t) => {
+test.serial('a node shared by several ZmqnetClients closes only when the last of them closes', async (t) => {
   const { sim, web, settled, last } = await scene(t)
   sim.node('one').handle('same', (value) => value)
   const [first, second] = [new ZmqnetClient({ node: web }), new ZmqnetClient({ node: web })]
@@ -290,134 +323,149 @@ test.serial('only the last proxy closes a shared node', async (t) => {
   t.like(await last(second.send('same', 1)), { code: 'CLOSED' })
 })
 
-test.serial('the last proxy of ClientsModule closes a shared node, and no other holds it', async (t) => {
-  const { sim, web, options, settled, last } = await scene(t)
-  sim.node('one').handle('same', (value) => value)
-  const clients = (name) =>
-    ClientsModule.register([{ name, customClass: ZmqnetClient, options: { node: web } }])
-  const replies = []
-  const lastWords = (proxy) => ({
-    onApplicationShutdown: async () => replies.push(await lastValueFrom(proxy.send('same', 1))),
-  })
-  const feature = (name, ...deeper) => {
-    const providers = [{ provide: 'hook', inject: [name], useFactory: lastWords }]
-    return moduleOf({}, { imports: [clients(name), ...deeper], providers })
-  }
-  clients('never imported')
-  const providers = [{ provide: 'never closed', useValue: new ZmqnetClient({ node: web }) }]
-  const imports = [feature('A', moduleOf({}, { imports: [feature('B')] }))]
-  const app = await NestFactory.createApplicationContext(moduleOf({}, { imports, providers }), options)
-  await settled(new ZmqnetClient({ node: web }).close()) // as a health check does
-  await settled(app.close())
-  t.deepEqual(replies, [1, 1])
-  t.like(await last(new ZmqnetClient(web).send('same', 1)), { code: 'CLOSED' })
-})
-
-test.serial('a job passes guards and pipes, knows its attempt, and keeps its real error', async (t) => {
-  const { sim, web, serve, settled, last, proxy } = await scene(t, { store: ['web'], jobs: ['web'] })
-  const seen = []
-  const mail = (to, context) => {
-    seen.push([to, context.getId(), context.getAttempt(), context.getSignal().aborted, context.getAttempts()])
-    if (context.getAttempt() === 1) throw new Error('SMTP is down')
-    return of('queued', 'sent')
-  }
-  const failing = (error) => () => Promise.reject(error)
-  class Mask {
-    catch = () => throwError(() => 'masked')
-  }
-  Catch()(Mask)
-  const filtered = (verb, result, error = new Error('real')) => {
-    class Filter {
-      catch = async () => result
+test.serial(
+  'a shared node closes with the last ClientsModule proxy, regardless of other ZmqnetClients',
+  async (t) => {
+    const { sim, web, options, settled, last } = await scene(t)
+    sim.node('one').handle('same', (value) => value)
+    const clients = (name) =>
+      ClientsModule.register([{ name, customClass: ZmqnetClient, options: { node: web } }])
+    const replies = []
+    const lastWords = (proxy) => ({
+      onApplicationShutdown: async () => replies.push(await lastValueFrom(proxy.send('same', 1))),
+    })
+    const feature = (name, ...deeper) => {
+      const providers = [{ provide: 'hook', inject: [name], useFactory: lastWords }]
+      return moduleOf({}, { imports: [clients(name), ...deeper], providers })
     }
-    Catch()(Filter)
-    return [MessagePattern(verb), UseFilters(new Filter()), failing(error)]
-  }
-  const unsendable = { self: {} }
-  unsendable.self = unsendable
-  const upper = { transform: (text) => text.toUpperCase() }
-  const invalid = { transform: failing(new BadRequestException(['no name', 'no age'])) }
-  await serve('one', {
-    mail: [MessagePattern('mail'), at(0, Payload(upper)), at(1, Ctx()), mail],
-    guard: [MessagePattern('guard'), UseGuards({ canActivate: failing(new Error('no token')) }), () => {}],
-    pipe: [MessagePattern('pipe'), at(0, Payload(invalid)), () => {}],
-    masked: [MessagePattern('masked'), UseFilters(new Mask()), () => throwError(() => new Error('real'))],
-    final: [MessagePattern('final'), failing(new RpcException({ message: 'bounced', retry: false }))],
-    odd: [MessagePattern('odd'), () => unsendable],
-    logged: filtered('logged', undefined),
-    mended: filtered('mended', 'fallback'),
-    later: filtered('later', 'fallback', retryLater(60_000)),
-  })
-  const verbs = ['mail', 'guard', 'pipe', 'masked', 'final', 'odd', 'logged', 'mended', 'later']
-  for (const verb of verbs) await settled(web.jobs.add(verb, 'ann', { id: 'a', attempts: 2, backoff: 100 }))
-  await sim.run(15_000)
-  const jobs = await settled(Promise.all(verbs.map((verb) => web.jobs.get(verb, 'a'))))
-  t.deepEqual(
-    jobs.map(({ state, attempt, error, result }) => [state, attempt, error ?? result]),
-    [
-      ['done', 2, 'sent'],
-      ['failed', 2, 'no token'],
-      ['failed', 2, 'no name; no age'],
-      ['failed', 2, 'real'],
-      ['failed', 1, 'bounced'],
-      ['done', 1, undefined],
-      ['failed', 2, 'real'],
-      ['done', 1, 'fallback'],
-      ['waiting', 0, undefined],
-    ],
-  )
-  t.deepEqual(
-    seen,
-    [1, 2].map((attempt) => ['ANN', 'a', attempt, false, 2]),
-  )
-  t.deepEqual(await last(proxy.send('mail', 'bob')), { status: 'error', message: 'Internal server error' })
-})
+    clients('never imported')
+    const providers = [{ provide: 'never closed', useValue: new ZmqnetClient({ node: web }) }]
+    const imports = [feature('A', moduleOf({}, { imports: [feature('B')] }))]
+    const app = await NestFactory.createApplicationContext(moduleOf({}, { imports, providers }), options)
+    await settled(new ZmqnetClient({ node: web }).close()) // as a health check does
+    await settled(app.close())
+    t.deepEqual(replies, [1, 1])
+    t.like(await last(new ZmqnetClient(web).send('same', 1)), { code: 'CLOSED' })
+  },
+)
 
-test.serial("the module's server takes no work before onModuleInit, and its node closes last", async (t) => {
-  const { sim, web, serve, hybrid, settled, logged, proxy } = await scene(t, {
-    store: ['web'],
-    jobs: ['web'],
-  })
-  web.keepFor({ group: 'mail' })
-  web.handle('bye', () => 'bye')
-  await settled((await serve('two', { event: [EventPattern('event'), () => {}] })).close())
-  const steps = []
-  const step = (name) => () => void steps.push(name)
-  const [begun, finish] = [gate(), gate()]
-  const useFactory = (mesh) => ({
-    async onModuleInit() {
-      begun.open()
-      await finish.opened
-      steps.push('init')
-    },
-    onApplicationShutdown: async () => steps.push(await mesh.call('bye')),
-  })
-  const methods = {
-    event: [EventPattern('event'), step('event')],
-    work: [MessagePattern('work'), (kind) => void steps.push(kind)],
-  }
-  const node = sim.node('one')
-  const app = await hybrid({ node, group: 'mail' }, methods, [
-    { provide: 'db', inject: [ZMQNET_NODE], useFactory },
-  ])
-  await sim.run(6000)
-  t.regex(logged.join(), /takes no work.*call app.listen\(\) or app.init\(\)/)
-  const started = app.init()
-  await begun.opened
-  proxy.emit('event', 1)
-  new ZmqnetClient(web, { wait: 9000 }).send('work', 'call').subscribe()
-  await settled(web.jobs.add('work', 'job'))
-  await sim.run(3000)
-  finish.open()
-  await settled(started)
-  await sim.run(5000)
-  t.deepEqual([steps[0], steps.slice(1).sort()], ['init', ['call', 'event', 'job']])
-  await settled(app.close())
-  t.is(steps.at(-1), 'bye')
-  await t.throwsAsync(node.call('bye'), { code: 'CLOSED' })
-})
+test.serial(
+  'a job runs through Nest guards, pipes and filters, sees its attempt, and stores the original error',
+  async (t) => {
+    const { sim, web, serve, settled, last, proxy } = await scene(t, { store: ['web'], jobs: ['web'] })
+    const seen = []
+    const mail = (to, context) => {
+      seen.push([
+        to,
+        context.getId(),
+        context.getAttempt(),
+        context.getSignal().aborted,
+        context.getAttempts(),
+      ])
+      if (context.getAttempt() === 1) throw new Error('SMTP is down')
+      return of('queued', 'sent')
+    }
+    const failing = (error) => () => Promise.reject(error)
+    class Mask {
+      catch = () => throwError(() => 'masked')
+    }
+    Catch()(Mask)
+    const filtered = (verb, result, error = new Error('real')) => {
+      class Filter {
+        catch = async () => result
+      }
+      Catch()(Filter)
+      return [MessagePattern(verb), UseFilters(new Filter()), failing(error)]
+    }
+    const unsendable = { self: {} }
+    unsendable.self = unsendable
+    const upper = { transform: (text) => text.toUpperCase() }
+    const invalid = { transform: failing(new BadRequestException(['no name', 'no age'])) }
+    await serve('one', {
+      mail: [MessagePattern('mail'), at(0, Payload(upper)), at(1, Ctx()), mail],
+      guard: [MessagePattern('guard'), UseGuards({ canActivate: failing(new Error('no token')) }), () => {}],
+      pipe: [MessagePattern('pipe'), at(0, Payload(invalid)), () => {}],
+      masked: [MessagePattern('masked'), UseFilters(new Mask()), () => throwError(() => new Error('real'))],
+      final: [MessagePattern('final'), failing(new RpcException({ message: 'bounced', retry: false }))],
+      odd: [MessagePattern('odd'), () => unsendable],
+      logged: filtered('logged', undefined),
+      mended: filtered('mended', 'fallback'),
+      later: filtered('later', 'fallback', retryLater(60_000)),
+    })
+    const verbs = ['mail', 'guard', 'pipe', 'masked', 'final', 'odd', 'logged', 'mended', 'later']
+    for (const verb of verbs) await settled(web.jobs.add(verb, 'ann', { id: 'a', attempts: 2, backoff: 100 }))
+    await sim.run(15_000)
+    const jobs = await settled(Promise.all(verbs.map((verb) => web.jobs.get(verb, 'a'))))
+    t.deepEqual(
+      jobs.map(({ state, attempt, error, result }) => [state, attempt, error ?? result]),
+      [
+        ['done', 2, 'sent'],
+        ['failed', 2, 'no token'],
+        ['failed', 2, 'no name; no age'],
+        ['failed', 2, 'real'],
+        ['failed', 1, 'bounced'],
+        ['done', 1, undefined],
+        ['failed', 2, 'real'],
+        ['done', 1, 'fallback'],
+        ['waiting', 0, undefined],
+      ],
+    )
+    t.deepEqual(
+      seen,
+      [1, 2].map((attempt) => ['ANN', 'a', attempt, false, 2]),
+    )
+    t.deepEqual(await last(proxy.send('mail', 'bob')), { status: 'error', message: 'Internal server error' })
+  },
+)
 
-test.serial('the module refuses wrong options, and a server on a client', async (t) => {
+test.serial(
+  "ZmqnetModule's server takes no work until onModuleInit ends, and its node closes after all hooks",
+  async (t) => {
+    const { sim, web, serve, hybrid, settled, logged, proxy } = await scene(t, {
+      store: ['web'],
+      jobs: ['web'],
+    })
+    web.keepFor({ group: 'mail' })
+    web.handle('bye', () => 'bye')
+    await settled((await serve('two', { event: [EventPattern('event'), () => {}] })).close())
+    const steps = []
+    const step = (name) => () => void steps.push(name)
+    const [begun, finish] = [gate(), gate()]
+    const useFactory = (mesh) => ({
+      async onModuleInit() {
+        begun.open()
+        await finish.opened
+        steps.push('init')
+      },
+      onApplicationShutdown: async () => steps.push(await mesh.call('bye')),
+    })
+    const methods = {
+      event: [EventPattern('event'), step('event')],
+      work: [MessagePattern('work'), (kind) => void steps.push(kind)],
+    }
+    const node = sim.node('one')
+    const app = await hybrid({ node, group: 'mail' }, methods, [
+      { provide: 'db', inject: [ZMQNET_NODE], useFactory },
+    ])
+    await sim.run(6000)
+    t.regex(logged.join(), /takes no work.*call app.listen\(\) or app.init\(\)/)
+    const started = app.init()
+    await begun.opened
+    proxy.emit('event', 1)
+    new ZmqnetClient(web, { wait: 9000 }).send('work', 'call').subscribe()
+    await settled(web.jobs.add('work', 'job'))
+    await sim.run(3000)
+    finish.open()
+    await settled(started)
+    await sim.run(5000)
+    t.deepEqual([steps[0], steps.slice(1).sort()], ['init', ['call', 'event', 'job']])
+    await settled(app.close())
+    t.is(steps.at(-1), 'bye')
+    await t.throwsAsync(node.call('bye'), { code: 'CLOSED' })
+  },
+)
+
+test.serial('ZmqnetModule rejects invalid options, and a ZmqnetServer on a mesh client', async (t) => {
   const { sim, web, hybrid } = await scene(t)
   const client = await sim.client('one')
   for (const options of [undefined, {}, { node: web, client }])
@@ -429,7 +477,7 @@ test.serial('the module refuses wrong options, and a server on a client', async 
   t.throws(() => ZmqnetModule.forRootAsync({}), { message: /"useFactory"/ })
 })
 
-test.serial('forRootAsync makes a node for each application, which all modules can inject', async (t) => {
+test.serial('forRootAsync creates one node per application, which every module can inject', async (t) => {
   const peers = await peersOf(['api'])
   class Config {}
   Module({ providers: [{ provide: 'peers', useValue: peers }], exports: ['peers'] })(Config)

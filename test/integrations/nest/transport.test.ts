@@ -43,7 +43,7 @@ async function pair(t, methods, options = {}) {
 }
 
 test.serial(
-  'send reaches patterns of each kind, from a node and a client, with values as in JSON',
+  'send() reaches object, number and string patterns from a node or client, with JSON semantics',
   async (t) => {
     const { proxy, peers } = await pair(t, {
       sum: [MessagePattern({ role: 'math', cmd: 'sum' }), async ([one, other]) => one + other],
@@ -63,7 +63,7 @@ test.serial(
   },
 )
 
-test.serial('an RpcException arrives whole, and guards and pipes run', async (t) => {
+test.serial("an RpcException's payload reaches the caller intact, and guards and pipes run", async (t) => {
   const payload = { code: 5, message: 'No such order', details: [{ field: 'id' }] }
   const exceptionFactory = (text) => new RpcException(text)
   const canActivate = (context) => context.switchToRpc().getContext().getHeaders().get('role') === 'admin'
@@ -87,42 +87,45 @@ test.serial('an RpcException arrives whole, and guards and pipes run', async (t)
   }
 })
 
-test.serial('the values of a stream come before its error, and end with the subscription', async (t) => {
-  const ended = gate()
-  const live = () =>
-    new Observable((subscriber) => {
-      subscriber.next('tick')
-      return ended.open
-    })
-  const { alpha, proxy } = await pair(
-    t,
-    {
-      many: [MessagePattern('many'), () => range(0, 3000)],
-      fails: [
-        MessagePattern('fails'),
-        () =>
-          concat(
-            of(1, 2),
-            throwError(() => new RpcException('late')),
-          ),
-      ],
-      live: [MessagePattern({ cmd: 'live' }), live],
-    },
-    { streams: ['many', 'fails', { cmd: 'live' }] },
-  )
-  t.deepEqual(await all(proxy.send('many', 0)), [...Array(3000).keys()])
-  t.deepEqual(await all(new ZmqnetClient(alpha).send('many', 0)), [...Array(3000).keys()])
-  // A caller that is no proxy of today accepts no list.
-  t.regex((await t.throwsAsync(alpha.call('many', 0))).message, /several values; .*"streams"/)
-  const seen = []
-  await new Promise((end) =>
-    proxy.send('fails', 0).subscribe({ next: (n) => seen.push(n), error: end }),
-  ).then((error) => t.deepEqual([seen, error], [[1, 2], { status: 'error', message: 'late' }]))
-  t.is(await firstValueFrom(proxy.send({ cmd: 'live' }, 0)), 'tick')
-  await ended.opened
-})
+test.serial(
+  "a stream delivers its values before its error, and unsubscribing ends the handler's Observable",
+  async (t) => {
+    const ended = gate()
+    const live = () =>
+      new Observable((subscriber) => {
+        subscriber.next('tick')
+        return ended.open
+      })
+    const { alpha, proxy } = await pair(
+      t,
+      {
+        many: [MessagePattern('many'), () => range(0, 3000)],
+        fails: [
+          MessagePattern('fails'),
+          () =>
+            concat(
+              of(1, 2),
+              throwError(() => new RpcException('late')),
+            ),
+        ],
+        live: [MessagePattern({ cmd: 'live' }), live],
+      },
+      { streams: ['many', 'fails', { cmd: 'live' }] },
+    )
+    t.deepEqual(await all(proxy.send('many', 0)), [...Array(3000).keys()])
+    t.deepEqual(await all(new ZmqnetClient(alpha).send('many', 0)), [...Array(3000).keys()])
+    // A caller that is no proxy of today accepts no list.
+    t.regex((await t.throwsAsync(alpha.call('many', 0))).message, /several values; .*"streams"/)
+    const seen = []
+    await new Promise((end) =>
+      proxy.send('fails', 0).subscribe({ next: (n) => seen.push(n), error: end }),
+    ).then((error) => t.deepEqual([seen, error], [[1, 2], { status: 'error', message: 'late' }]))
+    t.is(await firstValueFrom(proxy.send({ cmd: 'live' }, 0)), 'tick')
+    await ended.opened
+  },
+)
 
-test('the values that wait for a reader have a limit', async (t) => {
+test('itemsOf throws when more than MAX_WAITING_VALUES values are buffered for the reader', async (t) => {
   let count = 0
   const read = async () => {
     for await (const _ of itemsOf(range(0, 2 * MAX_WAITING_VALUES), new AbortController().signal)) count += 1
@@ -131,7 +134,7 @@ test('the values that wait for a reader have a limit', async (t) => {
   t.is(count, MAX_WAITING_VALUES)
 })
 
-test.serial('an event reaches one replica of each service, and all with `group: false`', async (t) => {
+test.serial('an event reaches one replica of each service, or all replicas with group: false', async (t) => {
   const { web, mail1, mail2, audit } = await startMesh(t, ['web', 'mail1', 'mail2', 'audit'])
   const heard = []
   for (const node of [mail1, mail2, audit]) {
@@ -152,7 +155,7 @@ test.serial('an event reaches one replica of each service, and all with `group: 
 })
 
 test.serial(
-  '100 events run at a time, each until its Observable ends, and closing waits for work',
+  'at most 100 event handlers run concurrently, and app.close() waits for a running call',
   async (t) => {
     const [events, calls] = [gate(), gate()]
     const counts = { events: 0, calls: 0 }
@@ -179,47 +182,53 @@ test.serial(
   },
 )
 
-test.serial('the cures that errors name are options: `wait`, `whenSlow` and `onGap`', async (t) => {
-  const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
-  const gaps = []
-  const methods = {
-    fails: [EventPattern('fails'), () => throwError(() => new RpcException('no'))],
-    tags: [MessagePattern('tags'), at(0, Ctx()), (context) => context.getHeaders().get('tag')],
-  }
-  await serve(bravo, methods, { group: 'mail', onGap: (gap) => void gaps.push(gap.reason) })
-  const given = []
-  const spy = (name) => (subject, body, options) => {
-    given.push(options.wait ?? options.whenSlow)
-    return alpha[name](subject, body, options)
-  }
-  const party = { call: spy('call'), stream: spy('stream'), publish: spy('publish') }
-  const options = { wait: 7000, whenSlow: 'wait' }
-  const headers = { keys: () => ['tag'], get: () => 'a', values: () => ['a', 'b'] }
-  const record = new NatsRecordBuilder(0).setHeaders(headers).build()
-  for (const streams of [[], ['tags']])
-    t.deepEqual(await all(new ZmqnetClient(party, { ...options, streams }).send('tags', record)), ['a, b'])
-  await lastValueFrom(new ZmqnetClient(party, options).emit('fails', 1))
-  await until(() => gaps.length > 0, 'the failure is reported')
-  t.deepEqual([given, gaps], [[7000, 7000, 'wait'], ['failed']])
-})
-
-test.serial('a wildcard, or an event without a group, fails the start and takes no work', async (t) => {
-  const { alpha } = await startMesh(t, ['alpha'])
-  const fine = [MessagePattern('fine'), () => {}]
-  for (const decorator of [MessagePattern('time.*'), EventPattern('orders.>')])
-    await t.throwsAsync(serve(alpha, { fine, wild: [decorator, () => {}] }, { group: 'mail' }), {
-      message: /is a wildcard of NATS; give the decorator a list/,
-    })
-  await t.throwsAsync(serve(alpha, { fine, event: [EventPattern('placed'), () => {}] }), {
-    message: /group:/,
-  })
-  t.deepEqual(alpha.services(), [])
-  t.throws(() => new ZmqnetClient({ node: Promise.resolve(alpha) }), { message: /await createNode/ })
-  t.throws(() => new ZmqnetServer(Promise.resolve(alpha)), { message: /await createNode/ })
-})
+test.serial(
+  'ZmqnetClient passes on the options wait and whenSlow, and ZmqnetServer the option onGap',
+  async (t) => {
+    const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
+    const gaps = []
+    const methods = {
+      fails: [EventPattern('fails'), () => throwError(() => new RpcException('no'))],
+      tags: [MessagePattern('tags'), at(0, Ctx()), (context) => context.getHeaders().get('tag')],
+    }
+    await serve(bravo, methods, { group: 'mail', onGap: (gap) => void gaps.push(gap.reason) })
+    const given = []
+    const spy = (name) => (subject, body, options) => {
+      given.push(options.wait ?? options.whenSlow)
+      return alpha[name](subject, body, options)
+    }
+    const party = { call: spy('call'), stream: spy('stream'), publish: spy('publish') }
+    const options = { wait: 7000, whenSlow: 'wait' }
+    const headers = { keys: () => ['tag'], get: () => 'a', values: () => ['a', 'b'] }
+    const record = new NatsRecordBuilder(0).setHeaders(headers).build()
+    for (const streams of [[], ['tags']])
+      t.deepEqual(await all(new ZmqnetClient(party, { ...options, streams }).send('tags', record)), ['a, b'])
+    await lastValueFrom(new ZmqnetClient(party, options).emit('fails', 1))
+    await until(() => gaps.length > 0, 'the failure is reported')
+    t.deepEqual([given, gaps], [[7000, 7000, 'wait'], ['failed']])
+  },
+)
 
 test.serial(
-  'ClientsModule closes its node with the application, and another proxy leaves it open',
+  'a NATS wildcard, or an event pattern without a group, fails the startup and registers no handler',
+  async (t) => {
+    const { alpha } = await startMesh(t, ['alpha'])
+    const fine = [MessagePattern('fine'), () => {}]
+    for (const decorator of [MessagePattern('time.*'), EventPattern('orders.>')])
+      await t.throwsAsync(serve(alpha, { fine, wild: [decorator, () => {}] }, { group: 'mail' }), {
+        message: /is a wildcard of NATS; give the decorator a list/,
+      })
+    await t.throwsAsync(serve(alpha, { fine, event: [EventPattern('placed'), () => {}] }), {
+      message: /group:/,
+    })
+    t.deepEqual(alpha.services(), [])
+    t.throws(() => new ZmqnetClient({ node: Promise.resolve(alpha) }), { message: /await createNode/ })
+    t.throws(() => new ZmqnetServer(Promise.resolve(alpha)), { message: /await createNode/ })
+  },
+)
+
+test.serial(
+  'app.close() closes the node of a ClientsModule proxy, but new ZmqnetClient(node).close() does not',
   async (t) => {
     const { alpha, proxy } = await pair(t, { same: [MessagePattern('same'), (value) => value] })
     await proxy.close()
@@ -245,7 +254,7 @@ test.serial('a hybrid application serves its patterns with connectMicroservice',
 })
 
 test.serial(
-  'an HTTP request that runs at the shutdown can use the node that the server shares',
+  'an HTTP request in flight during shutdown can still use the node it shares with ZmqnetServer',
   async (t) => {
     const { alpha } = await pair(t, { same: [MessagePattern('same'), (value) => value] })
     const strategy = new ZmqnetServer(alpha)
@@ -270,45 +279,54 @@ test.serial(
   },
 )
 
-test.serial('several values may be undefined, and a forwarded header asks for no list', async (t) => {
-  const { bravo, proxy } = await pair(t, { some: [MessagePattern('some'), () => of(1, undefined, 3)] })
-  t.deepEqual(await all(proxy.send('some', 0)), [1, undefined, 3])
-  bravo.handle('relay', (body, { headers }) => bravo.call('some', body, { headers }))
-  t.regex((await errorOf(proxy.send('relay', 0))).message, /several values/)
-})
+test.serial(
+  'a multi-value reply may contain undefined, and a relayed call with the same headers cannot get one',
+  async (t) => {
+    const { bravo, proxy } = await pair(t, { some: [MessagePattern('some'), () => of(1, undefined, 3)] })
+    t.deepEqual(await all(proxy.send('some', 0)), [1, undefined, 3])
+    bravo.handle('relay', (body, { headers }) => bravo.call('some', body, { headers }))
+    t.regex((await errorOf(proxy.send('relay', 0))).message, /several values/)
+  },
+)
 
-test.serial('an Observable that stays open fails with a hint about `streams`', async (t) => {
-  const { proxy } = await pair(
-    t,
-    {
-      one: [MessagePattern('one'), () => concat(of(1), NEVER)],
-      two: [MessagePattern('two'), () => concat(of(1, 2), NEVER)],
-    },
-    { deadline: 500 },
-  )
-  const { code, message } = await errorOf(proxy.send('one', 0))
-  t.deepEqual([code, /complete\(\).*"streams"$/.test(message)], ['TIMEOUT', true])
-  t.regex((await errorOf(proxy.send('two', 0))).message, /several values; .*"streams"/)
-})
+test.serial(
+  'send() to an Observable that never completes fails with a hint about the option streams',
+  async (t) => {
+    const { proxy } = await pair(
+      t,
+      {
+        one: [MessagePattern('one'), () => concat(of(1), NEVER)],
+        two: [MessagePattern('two'), () => concat(of(1, 2), NEVER)],
+      },
+      { deadline: 500 },
+    )
+    const { code, message } = await errorOf(proxy.send('one', 0))
+    t.deepEqual([code, /complete\(\).*"streams"$/.test(message)], ['TIMEOUT', true])
+    t.regex((await errorOf(proxy.send('two', 0))).message, /several values; .*"streams"/)
+  },
+)
 
-test.serial('a wildcard of MQTT, and an event for a @MessagePattern, warn once', async (t) => {
-  const warnings = []
-  const { warn } = Logger.prototype
-  Logger.prototype.warn = (text) => void warnings.push(text)
-  t.teardown(() => Object.assign(Logger.prototype, { warn }))
-  const { alpha, proxy } = await pair(t, {
-    wild: [EventPattern('lamps/+/on'), () => {}],
-    plain: [EventPattern('c++'), () => {}],
-    verb: [MessagePattern('sum'), () => 1],
-  })
-  await all(proxy.send('sum', 0))
-  await until(() => alpha.peers()[0].handles.includes('sum'), 'the verb is known')
-  for (const pattern of ['c++', 'nobody', 'sum', 'sum', 'sum']) await all(proxy.emit(pattern, 0))
-  await until(() => warnings.length >= 2, 'the warning about the event')
-  t.is(warnings.length, 2)
-  t.regex(warnings[0], /"lamps\/\+\/on" matches only itself/)
-  t.regex(warnings[1], /^"sum" has a @MessagePattern.*@EventPattern/)
-})
+test.serial(
+  'an MQTT wildcard in a pattern, and an emit() to a @MessagePattern, each log one warning',
+  async (t) => {
+    const warnings = []
+    const { warn } = Logger.prototype
+    Logger.prototype.warn = (text) => void warnings.push(text)
+    t.teardown(() => Object.assign(Logger.prototype, { warn }))
+    const { alpha, proxy } = await pair(t, {
+      wild: [EventPattern('lamps/+/on'), () => {}],
+      plain: [EventPattern('c++'), () => {}],
+      verb: [MessagePattern('sum'), () => 1],
+    })
+    await all(proxy.send('sum', 0))
+    await until(() => alpha.peers()[0].handles.includes('sum'), 'the verb is known')
+    for (const pattern of ['c++', 'nobody', 'sum', 'sum', 'sum']) await all(proxy.emit(pattern, 0))
+    await until(() => warnings.length >= 2, 'the warning about the event')
+    t.is(warnings.length, 2)
+    t.regex(warnings[0], /"lamps\/\+\/on" matches only itself/)
+    t.regex(warnings[1], /^"sum" has a @MessagePattern.*@EventPattern/)
+  },
+)
 
 function captureLog(t, level) {
   const lines = []
@@ -319,27 +337,30 @@ function captureLog(t, level) {
 }
 
 for (const role of ['the worker itself', "a client of the worker's node"])
-  test.serial(`an emit of ${role} to a @MessagePattern warns, unless it has a subscriber`, async (t) => {
-    const warnings = captureLog(t, 'warn')
-    const { bravo, peers } = await pair(t, {
-      heard: [MessagePattern('heard'), () => 1],
-      lost: [MessagePattern('lost'), () => 1],
-    })
-    const values = []
-    await bravo.subscribe('heard', (value) => values.push(value))
-    const proxy = new ZmqnetClient(
-      role.startsWith('a client') ? await startClient(t, 'bravo', { peers }) : bravo,
-    )
-    for (const pattern of ['heard', 'lost']) await all(proxy.emit(pattern, 7))
-    await until(() => warnings.length > 0 && values.length > 0, 'the warning and the event')
-    t.deepEqual(values, [7])
-    t.deepEqual(
-      warnings.map((text) => text.split(' ')[0]),
-      ['"lost"'],
-    )
-  })
+  test.serial(
+    `emit() from ${role} to a @MessagePattern warns, unless the topic has a subscriber`,
+    async (t) => {
+      const warnings = captureLog(t, 'warn')
+      const { bravo, peers } = await pair(t, {
+        heard: [MessagePattern('heard'), () => 1],
+        lost: [MessagePattern('lost'), () => 1],
+      })
+      const values = []
+      await bravo.subscribe('heard', (value) => values.push(value))
+      const proxy = new ZmqnetClient(
+        role.startsWith('a client') ? await startClient(t, 'bravo', { peers }) : bravo,
+      )
+      for (const pattern of ['heard', 'lost']) await all(proxy.emit(pattern, 7))
+      await until(() => warnings.length > 0 && values.length > 0, 'the warning and the event')
+      t.deepEqual(values, [7])
+      t.deepEqual(
+        warnings.map((text) => text.split(' ')[0]),
+        ['"lost"'],
+      )
+    },
+  )
 
-test.serial('a listener to disconnect that throws or rejects is logged', async (t) => {
+test.serial('an error from a "disconnect" listener is logged, whether it throws or rejects', async (t) => {
   const errors = captureLog(t, 'error')
   const { bravo, proxy } = await pair(t, {})
   proxy.on('disconnect', () => {

@@ -72,7 +72,7 @@ check('no error, log or status shows a password', async (t) => {
   t.notRegex(inspect(all, { depth: 12, showHidden: true }), /hunter2/)
 })
 
-check('a password function that hangs is named, and the server is not blamed', async (t) => {
+check('if the password function hangs, the error names that function instead of the server', async (t) => {
   let onAsked = () => {}
   const asked = new Promise((resolve) => {
     onAsked = resolve
@@ -85,7 +85,7 @@ check('a password function that hangs is named, and the server is not blamed', a
   for (const { message } of errors) t.regex(message, /the function "password" has not answered/)
 })
 
-check('each sslmode verifies what psql verifies', async (t) => {
+check("each sslmode verifies the server's certificate and host name as psql does", async (t) => {
   await scene.sql('create role secure login')
   // This role needs TLS. The certificate is for 127.0.0.1, and not for localhost.
   const connects = (host, query) => {
@@ -112,21 +112,26 @@ check('each sslmode verifies what psql verifies', async (t) => {
   t.is(await connects('localhost', 'sslmode=require'), 'STORE_FAILED')
 })
 
-check('with channel_binding=require, any other login fails before a password is sent', async (t) => {
-  await scene.sql("create role clear login password 'right'")
-  const bound = (url, more) =>
-    get(scene.engine(t, 'absent', { url: `${url}?channel_binding=require`, ...more }), 'a')
-  if (postgresVersion >= 14) t.is(await bound(scene.server.url), undefined)
-  for (const role of ['clear', 'secure'])
-    await t.throwsAsync(bound(scene.urlOf(role), { password: 'wrong' }), {
-      code: 'STORE_FAILED',
-      message: /offers no login with SCRAM-SHA-256-PLUS/,
-    })
-  t.false(scene.server.log.includes('password authentication failed for user "clear"'))
-})
+check(
+  'with channel_binding=require, a login without SCRAM-SHA-256-PLUS fails before sending a password',
+  async (t) => {
+    await scene.sql("create role clear login password 'right'")
+    const bound = (url, more) =>
+      get(scene.engine(t, 'absent', { url: `${url}?channel_binding=require`, ...more }), 'a')
+    if (postgresVersion >= 14) t.is(await bound(scene.server.url), undefined)
+    for (const role of ['clear', 'secure'])
+      await t.throwsAsync(bound(scene.urlOf(role), { password: 'wrong' }), {
+        code: 'STORE_FAILED',
+        message: /offers no login with SCRAM-SHA-256-PLUS/,
+      })
+    t.false(scene.server.log.includes('password authentication failed for user "clear"'))
+  },
+)
 
-check('channel_binding=require with an old pg fails, and does not end the process', async (t) => {
-  const code = `
+check(
+  'channel_binding=require with pg older than 8.14 fails the read instead of crashing the process',
+  async (t) => {
+    const code = `
     const { default: pg } = await import('${import.meta.resolve('pg')}')
     pg.Client = new Proxy(pg.Client, {
       construct(Client, args) {
@@ -136,20 +141,24 @@ check('channel_binding=require with an old pg fails, and does not end the proces
       },
     })
     await read().catch((error) => console.log(error.message))`
-  t.regex(await runWith(`${scene.urlOf()}?channel_binding=require`, code), /needs pg 8.14 or later/)
-})
+    t.regex(await runWith(`${scene.urlOf()}?channel_binding=require`, code), /needs pg 8.14 or later/)
+  },
+)
 
-check('a failed check of TLS names the alternatives, and prefer goes on without TLS', async (t) => {
-  const alternatives = /sslrootcert=FILE, use sslmode=require .* sslmode=disable/
-  await t.throwsAsync(get(scene.engine(t, 'a', { tls: true }), 'a'), {
-    code: 'STORE_FAILED',
-    message: alternatives,
-  })
-  const { url } = await PostgresServer.start(t)
-  const message = /offers no TLS .* sslmode=disable/
-  await t.throwsAsync(get(scene.engine(t, 'a', { url, tls: true }), 'a'), { code: 'STORE_FAILED', message })
-  t.like(await put(scene.engine(t, 'a', { url: `${url}?sslmode=prefer` }), 'a'), { ok: true })
-})
+check(
+  'a TLS failure names the other sslmode settings, and sslmode=prefer falls back to plain TCP',
+  async (t) => {
+    const alternatives = /sslrootcert=FILE, use sslmode=require .* sslmode=disable/
+    await t.throwsAsync(get(scene.engine(t, 'a', { tls: true }), 'a'), {
+      code: 'STORE_FAILED',
+      message: alternatives,
+    })
+    const { url } = await PostgresServer.start(t)
+    const message = /offers no TLS .* sslmode=disable/
+    await t.throwsAsync(get(scene.engine(t, 'a', { url, tls: true }), 'a'), { code: 'STORE_FAILED', message })
+    t.like(await put(scene.engine(t, 'a', { url: `${url}?sslmode=prefer` }), 'a'), { ok: true })
+  },
+)
 
 check('a client logs in with its certificate, or over a Unix socket', async (t) => {
   await scene.sql('create role holder login superuser')
@@ -164,7 +173,7 @@ check('a client logs in with its certificate, or over a Unix socket', async (t) 
   await t.throwsAsync(get(scene.engine(t, 'holder', { url, tls: { ca } }), 'a'), { code: 'STORE_FAILED' })
 })
 
-test.serial('without the package pg, the error has the command that installs it', async (t) => {
+test.serial('without the package pg, STORE_FAILED names the npm install command', async (t) => {
   const shared = ['postgres', 'certificates.js', 'read-fitting.js', 'request-batcher.js', 'socket-options.js']
   const source = join(folder, 'src')
   for (const path of ['errors.js', 'base', ...shared.map((name) => `integrations/${name}`)])

@@ -39,16 +39,19 @@ for (const [kind, isThere, skips, urlOf] of WAYS) {
       const source = await fresh()
       return () => source.connect('shop')
     })
-  else test(`the engine ${kind} passes the tests of all engines`, (t) => void skips(t))
+  else test(`the engine for ${kind} passes the shared storage engine suite`, (t) => void skips(t))
 }
 
-test.serial('the engine leaves no state in the sessions of a pooler', async (t) => {
-  if (skipsWithoutPgBouncer(t)) return
-  const engine = scene.engine(t, 'pooled', { url: await pooledUrl() })
-  await followed(engine, 0, (await put(engine, 'a')).revision)
-  const client = await scene.client(pooler.url)
-  t.teardown(() => client.end())
-  const { rows } = await client.query(`select pg_listening_channels() union all
+test.serial(
+  "the engine leaves no LISTEN or session settings on PgBouncer's pooled connections",
+  async (t) => {
+    if (skipsWithoutPgBouncer(t)) return
+    const engine = scene.engine(t, 'pooled', { url: await pooledUrl() })
+    await followed(engine, 0, (await put(engine, 'a')).revision)
+    const client = await scene.client(pooler.url)
+    t.teardown(() => client.end())
+    const { rows } = await client.query(`select pg_listening_channels() union all
     select name from pg_settings where source = 'session' and name !~ '^(application|transaction)_'`)
-  t.deepEqual(rows, [])
-})
+    t.deepEqual(rows, [])
+  },
+)

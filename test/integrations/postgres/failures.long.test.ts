@@ -22,46 +22,52 @@ async function behindProxy(t, network) {
   return { proxy, engine: scene.engine(t, network, { url: scene.server.urlAt(proxy.port) }) }
 }
 
-test('only listed SQLSTATEs prove that a commit was refused', (t) => {
+test('classifyError gives the outcome "rejected" only for known SQLSTATEs, and "unknown" otherwise', (t) => {
   const outcomeOf = (code) => classifyError({ code, message: 'text' }, 'postgres://db').outcome
   for (const code of ['25006', '40P01', '42501', '57014']) t.is(outcomeOf(code), 'rejected', code)
   for (const code of [undefined, '01000', '08P01', '40003', '53100', '57P01', 'XX000', 'EPIPE'])
     t.is(outcomeOf(code), 'unknown', code)
 })
 
-test('a connection limit and a certificate for another host name have cures of their own', (t) => {
+test('classifyError gives specific remedies for too many connections and a TLS host name mismatch', (t) => {
   const messageOf = (code) => classifyError({ code, message: 'text' }, 'postgres://db').message
   t.regex(messageOf('53300'), /allow four for each serving member/)
   t.regex(messageOf('ERR_TLS_CERT_ALTNAME_INVALID'), /sslmode=verify-ca/)
 })
 
-check('a commit behind the lock of a migration names that lock', async (t) => {
-  const engine = scene.engine(t, 'migrated')
-  await put(engine, 'first')
-  const migration = await scene.client()
-  t.teardown(() => migration.end())
-  await migration.query('begin; lock zmqnet_migrated.log in share mode')
-  t.regex((await errorOf(t, putWithin(engine, 5000))).message, /a lock that another session holds/)
-})
+check(
+  "a commit blocked by another session's table lock fails with an error that names this cause",
+  async (t) => {
+    const engine = scene.engine(t, 'migrated')
+    await put(engine, 'first')
+    const migration = await scene.client()
+    t.teardown(() => migration.end())
+    await migration.query('begin; lock zmqnet_migrated.log in share mode')
+    t.regex((await errorOf(t, putWithin(engine, 5000))).message, /a lock that another session holds/)
+  },
+)
 
-check('a member that freezes in a commit keeps no lock, and its outcome is unknown', async (t) => {
-  const { proxy, engine } = await behindProxy(t, 'frozen')
-  await put(engine, 'first')
-  await scene.sql('create table public.gate (); grant select on public.gate to shop')
-  await scene.beforeCommit(
-    'zmqnet_frozen',
-    'while not exists (select from public.gate) loop perform pg_sleep(0.01); end loop',
-  )
-  const frozen = errorOf(t, putWithin(engine, 4000, 'one'))
-  await scene.server.until("select exists (select from pg_locks where locktype = 'advisory')")
-  proxy.stallPresent()
-  await scene.sql('insert into public.gate default values')
-  t.is((await put(scene.engine(t, 'frozen'), 'b')).revision, 3)
-  t.like(await frozen, { code: 'STORE_UNAVAILABLE', outcome: 'unknown' })
-  t.is(await get(engine, 'a'), 'one')
-})
+check(
+  'a member that freezes during a commit blocks no other writer, and gets the outcome "unknown"',
+  async (t) => {
+    const { proxy, engine } = await behindProxy(t, 'frozen')
+    await put(engine, 'first')
+    await scene.sql('create table public.gate (); grant select on public.gate to shop')
+    await scene.beforeCommit(
+      'zmqnet_frozen',
+      'while not exists (select from public.gate) loop perform pg_sleep(0.01); end loop',
+    )
+    const frozen = errorOf(t, putWithin(engine, 4000, 'one'))
+    await scene.server.until("select exists (select from pg_locks where locktype = 'advisory')")
+    proxy.stallPresent()
+    await scene.sql('insert into public.gate default values')
+    t.is((await put(scene.engine(t, 'frozen'), 'b')).revision, 3)
+    t.like(await frozen, { code: 'STORE_UNAVAILABLE', outcome: 'unknown' })
+    t.is(await get(engine, 'a'), 'one')
+  },
+)
 
-check('a read frees its locks before it answers, so a frozen member keeps none', async (t) => {
+check('the SQL read functions release their table locks before they return', async (t) => {
   await put(scene.engine(t, 'reader'), 'a')
   const [row] = await scene.sql(`set search_path = zmqnet_reader;
     select * from read_1('{a}', '{b}', '{1}'); select * from changes_1(0);
@@ -70,7 +76,7 @@ check('a read frees its locks before it answers, so a frozen member keeps none',
   t.deepEqual(row, ['0'])
 })
 
-check('a read is repeated on a new connection, and a follower goes on', async (t) => {
+check('when connections stall, read() retries on a new connection and follow() resumes', async (t) => {
   const { proxy, engine } = await behindProxy(t, 'silent')
   await put(engine, 'a', 'one')
   await Promise.all([get(engine, 'a'), followed(engine, 0, 1)])
@@ -82,47 +88,59 @@ check('a read is repeated on a new connection, and a follower goes on', async (t
   t.deepEqual(await seen, [[2, { b: 'two' }]])
 })
 
-check('a commit waits for a slow disk, beyond the bound on silence', async (t) => {
-  const engine = scene.engine(t, 'slow')
-  await put(engine, 'first')
-  await scene.beforeCommit('zmqnet_slow', 'perform pg_sleep(3)')
-  t.like(await put(engine, 'a'), { ok: true, revision: 2 })
-})
+check(
+  'a commit that takes 3 s on the server succeeds, and is not treated as a stalled connection',
+  async (t) => {
+    const engine = scene.engine(t, 'slow')
+    await put(engine, 'first')
+    await scene.beforeCommit('zmqnet_slow', 'perform pg_sleep(3)')
+    t.like(await put(engine, 'a'), { ok: true, revision: 2 })
+  },
+)
 
-check('new commits pass one that waits on a silent connection, and a second one does not wait', async (t) => {
-  const { proxy, engine } = await behindProxy(t, 'retired')
-  await put(engine, 'first')
-  proxy.stallPresent()
-  const waiting = put(engine, 'a')
-  // The next commit must not share its batch.
-  await scene.sql('select 1')
-  t.like(await put(engine, 'b'), { ok: true, revision: 2 })
-  proxy.stallPresent()
-  t.like(await errorOf(t, put(engine, 'c')), { outcome: 'unknown' })
-  proxy.resume()
-  t.like(await waiting, { ok: true })
-})
+check(
+  'new commits bypass one stuck on a stalled connection, and a second stuck one fails as "unknown"',
+  async (t) => {
+    const { proxy, engine } = await behindProxy(t, 'retired')
+    await put(engine, 'first')
+    proxy.stallPresent()
+    const waiting = put(engine, 'a')
+    // The next commit must not share its batch.
+    await scene.sql('select 1')
+    t.like(await put(engine, 'b'), { ok: true, revision: 2 })
+    proxy.stallPresent()
+    t.like(await errorOf(t, put(engine, 'c')), { outcome: 'unknown' })
+    proxy.resume()
+    t.like(await waiting, { ok: true })
+  },
+)
 
-check('closing ends a commit that waits on a silent connection as unknown', async (t) => {
-  const { proxy, engine } = await behindProxy(t, 'abandoned')
-  await put(engine, 'first')
-  proxy.stallPresent()
-  const waiting = errorOf(t, put(engine, 'a'))
-  await scene.sql('select 1')
-  await put(engine, 'b')
-  await engine.close()
-  t.is((await waiting).outcome, 'unknown')
-})
+check(
+  'close() fails a commit that is stuck on a stalled connection with the outcome "unknown"',
+  async (t) => {
+    const { proxy, engine } = await behindProxy(t, 'abandoned')
+    await put(engine, 'first')
+    proxy.stallPresent()
+    const waiting = errorOf(t, put(engine, 'a'))
+    await scene.sql('select 1')
+    await put(engine, 'b')
+    await engine.close()
+    t.is((await waiting).outcome, 'unknown')
+  },
+)
 
-check('the first commit after a quiet time succeeds, although its connection was forgotten', async (t) => {
-  const { proxy, engine } = await behindProxy(t, 'quiet')
-  await put(engine, 'first')
-  await scene.sql('select pg_sleep(5.1)')
-  proxy.stallPresent()
-  t.like(await putWithin(engine, 2400), { ok: true })
-})
+check(
+  'the first commit after an idle period succeeds, even if its connection was silently dropped',
+  async (t) => {
+    const { proxy, engine } = await behindProxy(t, 'quiet')
+    await put(engine, 'first')
+    await scene.sql('select pg_sleep(5.1)')
+    proxy.stallPresent()
+    t.like(await putWithin(engine, 2400), { ok: true })
+  },
+)
 
-check("neither the text of a query nor the server's log has a key or a value", async (t) => {
+check("keys and values appear neither in the SQL text nor in the server's log", async (t) => {
   const engine = scene.engine(t, 'secret')
   await put(engine, 'first')
   await scene.beforeCommit('zmqnet_secret', "raise 'seen: %', current_query()")
@@ -132,24 +150,27 @@ check("neither the text of a query nor the server's log has a key or a value", a
   t.notRegex(scene.server.log, /hunter2|68756e74657232|can only be used in transaction blocks/)
 })
 
-check('a backup of the WAL is no standby, and a warning can be accepted', async (t) => {
-  const [plain, accepting] = [{}, { accept: ['fsync'] }].map((options) => scene.engine(t, 'any', options))
-  for (const [name, url] of [
-    ['pg_receivewal', scene.server.url],
-    ['own', scene.server.superuserUrl],
-  ]) {
-    const backup = await scene.client(
-      `${scene.server.superuserUrl}?replication=true&application_name=${name}`,
-    )
-    const warnings = await scene.engine(t, 'any', { url }).warnings(MS)
-    await backup.end()
-    t.deepEqual(kindsOf(warnings), ['fsync'], name)
-  }
-  t.regex((await plain.warnings(MS))[0].text, /accept: \['fsync'\].*--postgres-accept fsync/)
-  t.deepEqual(await accepting.warnings(MS), [])
-})
+check(
+  'warnings() does not count a WAL backup as a standby, and the option accept silences a warning',
+  async (t) => {
+    const [plain, accepting] = [{}, { accept: ['fsync'] }].map((options) => scene.engine(t, 'any', options))
+    for (const [name, url] of [
+      ['pg_receivewal', scene.server.url],
+      ['own', scene.server.superuserUrl],
+    ]) {
+      const backup = await scene.client(
+        `${scene.server.superuserUrl}?replication=true&application_name=${name}`,
+      )
+      const warnings = await scene.engine(t, 'any', { url }).warnings(MS)
+      await backup.end()
+      t.deepEqual(kindsOf(warnings), ['fsync'], name)
+    }
+    t.regex((await plain.warnings(MS))[0].text, /accept: \['fsync'\].*--postgres-accept fsync/)
+    t.deepEqual(await accepting.warnings(MS), [])
+  },
+)
 
-check('a commit whose wait for a standby is cancelled is unknown', async (t) => {
+check('a commit whose wait for a synchronous standby is canceled has the outcome "unknown"', async (t) => {
   await scene.sql('create role quiet login superuser; alter role quiet set client_min_messages = error')
   const engine = scene.engine(t, 'cancelled', { url: scene.urlOf('quiet') })
   await put(engine, 'first')
@@ -176,69 +197,78 @@ check('a commit whose wait for a standby is cancelled is unknown', async (t) => 
   t.is(confirmed, before)
 })
 
-check('a commit of a former epoch does not reach a table that was replaced', async (t) => {
-  const engine = scene.engine(t, 'epoch')
-  const { revision } = await put(engine, 'a', 'one')
-  const { epoch } = engine
-  t.like(await put(engine, 'a', 'two', { epoch, floor: revision + 1 }), { ok: false })
-  const conditions = [{ key: 'a', revision, value: Buffer.from('other') }]
-  t.like(await put(engine, 'a', 'two', { epoch, conditions }), { ok: false })
-  t.like(await errorOf(t, put(engine, 'a', 'two', { sendWithinMs: 0 })), { outcome: 'not-sent' })
-  // Like a restore, this gives the table a new file. The server refuses first, and then the engine.
-  await scene.sql('vacuum full zmqnet_epoch.log')
-  for (const by of ['server', 'engine'])
-    t.like(await errorOf(t, put(engine, 'a', 'two', { epoch })), { outcome: 'not-sent' }, by)
-  t.true(engine.epoch > epoch)
-  t.is(await get(engine, 'a'), 'one')
-})
+check(
+  'a commit with an outdated epoch fails as "not-sent" after the table was rewritten, as by a restore',
+  async (t) => {
+    const engine = scene.engine(t, 'epoch')
+    const { revision } = await put(engine, 'a', 'one')
+    const { epoch } = engine
+    t.like(await put(engine, 'a', 'two', { epoch, floor: revision + 1 }), { ok: false })
+    const conditions = [{ key: 'a', revision, value: Buffer.from('other') }]
+    t.like(await put(engine, 'a', 'two', { epoch, conditions }), { ok: false })
+    t.like(await errorOf(t, put(engine, 'a', 'two', { sendWithinMs: 0 })), { outcome: 'not-sent' })
+    // Like a restore, this gives the table a new file. The server refuses first, and then the engine.
+    await scene.sql('vacuum full zmqnet_epoch.log')
+    for (const by of ['server', 'engine'])
+      t.like(await errorOf(t, put(engine, 'a', 'two', { epoch })), { outcome: 'not-sent' }, by)
+    t.true(engine.epoch > epoch)
+    t.is(await get(engine, 'a'), 'one')
+  },
+)
 
-check('a replica is refused, and all connections move to a promoted one', async (t) => {
-  const { proxy, engine } = await behindProxy(t, 'moved')
-  await put(engine, 'a', 'one')
-  const { primary, epoch } = engine
-  await scene.sql('create role plain login')
-  const plain = scene.engine(t, 'any', { url: scene.urlOf('plain') })
-  t.deepEqual(kindsOf(await plain.warnings(MS)), ['fsync'])
-  const standby = await scene.server.standby()
-  t.teardown(() => standby.close())
-  t.deepEqual(kindsOf(await plain.warnings(MS)), ['fsync', 'standbys'])
-  for (const network of ['moved', 'absent']) {
-    const replica = scene.engine(t, network, { url: scene.server.urlAt(standby.port) })
-    for (const operation of [get, put])
-      await t.throwsAsync(operation(replica, 'a'), {
-        message: /is a replica.*; name the primary, or make it writable$/,
-      })
-    t.is(replica.primary, undefined)
-  }
-  await standby.promote()
-  proxy.targetPort = standby.port
-  t.is(await get(engine, 'a'), 'one')
-  t.true(engine.primary !== primary && engine.epoch > epoch)
-  await put(engine, 'a', 'two')
-  t.is(await get(scene.engine(t, 'moved'), 'a'), 'one')
-  t.is(await get(engine, 'a'), 'two')
-})
+check(
+  'the engine refuses a read-only replica, and moves all connections to it once it is promoted',
+  async (t) => {
+    const { proxy, engine } = await behindProxy(t, 'moved')
+    await put(engine, 'a', 'one')
+    const { primary, epoch } = engine
+    await scene.sql('create role plain login')
+    const plain = scene.engine(t, 'any', { url: scene.urlOf('plain') })
+    t.deepEqual(kindsOf(await plain.warnings(MS)), ['fsync'])
+    const standby = await scene.server.standby()
+    t.teardown(() => standby.close())
+    t.deepEqual(kindsOf(await plain.warnings(MS)), ['fsync', 'standbys'])
+    for (const network of ['moved', 'absent']) {
+      const replica = scene.engine(t, network, { url: scene.server.urlAt(standby.port) })
+      for (const operation of [get, put])
+        await t.throwsAsync(operation(replica, 'a'), {
+          message: /is a replica.*; name the primary, or make it writable$/,
+        })
+      t.is(replica.primary, undefined)
+    }
+    await standby.promote()
+    proxy.targetPort = standby.port
+    t.is(await get(engine, 'a'), 'one')
+    t.true(engine.primary !== primary && engine.epoch > epoch)
+    await put(engine, 'a', 'two')
+    t.is(await get(scene.engine(t, 'moved'), 'a'), 'one')
+    t.is(await get(engine, 'a'), 'two')
+  },
+)
 
-check('an old transaction gives a warning, also when the role cannot see its age', async (t) => {
-  await scene.sql('create role blind login')
-  const holder = await scene.client()
-  t.teardown(() => holder.end())
-  await holder.query('begin; select txid_current()')
-  await scene.sql('select txid_current()')
-  const [[seen], [unseen]] = [await scene.sql(FACTS_SQL), await scene.sql(`set role blind; ${FACTS_SQL}`)]
-  const isOld = (upkeep, row, nowMs) => kindsOf(upkeep.warningsFor(row, nowMs)).includes('transaction')
-  t.true(Number(seen[2]) > 0 && unseen[2] === null)
-  t.true(isOld(new DurabilityMonitor(), seen.with(2, '600000'), 0))
-  const upkeep = new DurabilityMonitor()
-  t.deepEqual(
-    [0, 599_000, 600_000].map((nowMs) => isOld(upkeep, unseen, nowMs)),
-    [false, false, true],
-  )
-  await holder.query('commit')
-  t.false(isOld(upkeep, (await scene.sql(FACTS_SQL))[0], 700_000))
-})
+check(
+  'DurabilityMonitor warns of a transaction open for 10 minutes, even if the role cannot see its age',
+  async (t) => {
+    await scene.sql('create role blind login')
+    const holder = await scene.client()
+    t.teardown(() => holder.end())
+    await holder.query('begin; select txid_current()')
+    await scene.sql('select txid_current()')
+    const [[seen], [unseen]] = [await scene.sql(FACTS_SQL), await scene.sql(`set role blind; ${FACTS_SQL}`)]
+    const isOld = (upkeep, row, nowMs) => kindsOf(upkeep.warningsFor(row, nowMs)).includes('transaction')
+    t.true(Number(seen[2]) > 0 && unseen[2] === null)
+    t.true(isOld(new DurabilityMonitor(), seen.with(2, '600000'), 0))
+    const upkeep = new DurabilityMonitor()
+    t.deepEqual(
+      [0, 599_000, 600_000].map((nowMs) => isOld(upkeep, unseen, nowMs)),
+      [false, false, true],
+    )
+    await holder.query('commit')
+    t.false(isOld(upkeep, (await scene.sql(FACTS_SQL))[0], 700_000))
+  },
+)
 
-check('closing ends a follower, and what waits for a connection', async (t) => {
+check('close() ends follow(), and fails a commit that waits for a connection as "not-sent"', async (t) => {
   const { proxy, engine } = await behindProxy(t, 'closed')
   proxy.stall()
   const [seen, waiting] = [followed(engine, 0, 1), errorOf(t, put(engine, 'a'))]

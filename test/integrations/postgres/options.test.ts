@@ -18,7 +18,7 @@ const waysOf = (...given) =>
     })
     .join(' ')
 
-test('a URL of PostgreSQL has the meaning that it has for psql', (t) => {
+test('readOptions interprets a PostgreSQL URL and the PG* variables as psql does', (t) => {
   const cases = {
     'postgresql://a%40b@db:6432/my%20shop': { user: 'a@b', host: 'db', port: 6432, database: 'my shop' },
     'postgres://[2001:db8::1]/shop': { host: '2001:db8::1', port: 5432 },
@@ -36,7 +36,7 @@ test('a URL of PostgreSQL has the meaning that it has for psql', (t) => {
   t.is(read('postgres://[::1]:2/own', env).location, 'postgres://[::1]:2/own')
 })
 
-test('the password of the option precedes that of the URL, and that precedes PGPASSWORD', (t) => {
+test("the password option overrides the URL's password, which overrides PGPASSWORD", (t) => {
   const env = { PGPASSWORD: 'variable' }
   t.is(read('postgres://a@db', env).password(), 'variable')
   t.is(read('postgres://a:x%2F:#y@db', env).password(), 'x/:#y')
@@ -58,7 +58,7 @@ test('without sslmode, only loopback and Unix sockets go without verified TLS', 
   t.is(waysOf('postgres://db?sslmode=disable', { PGSSLMODE: 'require', PGSSLROOTCERT: '/absent' }), 'plain')
 })
 
-test('the URLs of providers are taken as they are', (t) => {
+test('readOptions accepts the connection URLs of hosting providers unchanged, even in quotes', (t) => {
   const ways = {
     '?sslmode=require&channel_binding=require': 'encrypted',
     '?pgbouncer=true&connection_limit=1&pool_timeout=0&statement_cache_size=0&schema=public': 'full',
@@ -77,7 +77,7 @@ test('the URLs of providers are taken as they are', (t) => {
   t.is(waysOf('postgres://localhost?channel_binding=require'), 'encrypted')
 })
 
-test('a wrong option of postgresStore is named with its cure, and shows no password', (t) => {
+test('an invalid postgresStore option throws CONFIG with a remedy, and without the password', (t) => {
   const cases = [
     [undefined, /url: expected postgres:\/\//],
     ['host=db password=hunter2', /url: expected postgres:\/\//],
@@ -120,13 +120,13 @@ test('a wrong option of postgresStore is named with its cure, and shows no passw
   }
 })
 
-test('neither the source nor its engine shows the password', (t) => {
+test('inspecting a postgresStore or its engine does not reveal the password', (t) => {
   const source = postgresStore({ url: 'postgres://a:hunter2@db/shop?sslmode=disable', schema: 'own' })
   t.like(source, { kind: 'postgres', location: 'postgres://db:5432/shop (schema own)' })
   t.notRegex(inspect([source, source.connect('shop')], { depth: 9, showHidden: true }), /hunter2/)
 })
 
-test('each network has a schema of its own, whose name fits PostgreSQL', (t) => {
+test('schemaOf gives each network a distinct schema name of at most 63 characters', (t) => {
   t.is(schemaOf('Shop'), 'zmqnet_shop')
   t.is(schemaOf('x'.repeat(56)), `zmqnet_${'x'.repeat(56)}`)
   // The name is a part of the stored format.
@@ -136,14 +136,14 @@ test('each network has a schema of its own, whose name fits PostgreSQL', (t) => 
   for (const network of networks) t.regex(schemaOf(network), /^[\w.~-]{1,63}$/)
 })
 
-test('postgresSql needs a network or a schema, and a role whose name fits', (t) => {
+test('postgresSql throws CONFIG without a network or schema, or for an invalid role name', (t) => {
   t.is(postgresSql({ network: 'Shop' }), postgresSql({ schema: 'zmqnet_shop' }))
   t.throws(() => postgresSql({}), { code: 'CONFIG', message: /network: expected/ })
   for (const role of ['', 'a\nb', 'ä'.repeat(32), 7])
     t.throws(() => postgresSql({ network: 'shop', role }), { code: 'CONFIG', message: /role: expected/ })
 })
 
-test('the parameters that providers add are accepted only with values that hold', (t) => {
+test('URL parameters such as gssencmode and sslnegotiation are accepted only with supported values', (t) => {
   const accepted = 'uselibpqcompat=true&gssencmode=prefer&target_session_attrs=read-write&keepalives=1'
   t.is(waysOf(`postgres://db?sslmode=require&${accepted}`), 'encrypted')
   t.is(waysOf('postgres://localhost?sslnegotiation=postgres'), 'plain encrypted')

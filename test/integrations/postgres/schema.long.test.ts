@@ -16,15 +16,18 @@ async function nodeWith(t, store) {
   return await startNode(t, { name: 'a', peers: await peersOf(['a']), store, log: new LogLines() })
 }
 
-check('thirty members create the schema at once, and a read creates none', async (t) => {
-  const engines = Array.from({ length: 30 }, () => scene.engine(t, 'thirty'))
-  t.is(await get(engines[0], 'a'), undefined)
-  t.deepEqual(await scene.sql("select 1 from pg_namespace where nspname = 'zmqnet_thirty'"), [])
-  const commits = await Promise.all(engines.map((engine, index) => put(engine, `key${index}`)))
-  t.is(new Set(commits.map(({ revision }) => revision)).size, 30)
-})
+check(
+  '30 engines can create the schema concurrently with their first commits, and a read creates none',
+  async (t) => {
+    const engines = Array.from({ length: 30 }, () => scene.engine(t, 'thirty'))
+    t.is(await get(engines[0], 'a'), undefined)
+    t.deepEqual(await scene.sql("select 1 from pg_namespace where nspname = 'zmqnet_thirty'"), [])
+    const commits = await Promise.all(engines.map((engine, index) => put(engine, `key${index}`)))
+    t.is(new Set(commits.map(({ revision }) => revision)).size, 30)
+  },
+)
 
-check('a role that may not create uses the schema of an administrator', async (t) => {
+check('a role without the CREATE privilege can use a schema that was set up with postgresSql', async (t) => {
   const role = `o'h "no"; --`
   await scene.sql(`create role "o'h ""no""; --" login`)
   const engine = scene.engine(t, 'granted', { url: scene.urlOf(role) })
@@ -36,33 +39,36 @@ check('a role that may not create uses the schema of an administrator', async (t
   t.deepEqual(await followed(engine, 0, revision), [[1, { a: 'one' }]])
 })
 
-check('a role fills an empty schema that it owns, whatever its defaults are', async (t) => {
-  const defaults = [
-    'default_transaction_isolation = serializable',
-    'standard_conforming_strings = off',
-    'array_nulls = off',
-    'bytea_output = escape',
-    'synchronous_commit = off',
-    "timezone = 'Asia/Tokyo'",
-    'datestyle = German',
-  ].map((setting) => `alter role owner set ${setting};`)
-  await scene.sql(`create role owner login; create schema "Own" authorization owner; ${defaults.join('')}`)
-  const engine = scene.engine(t, 'any', { url: scene.urlOf('owner'), schema: 'Own' })
-  t.is(await get(engine, 'a'), undefined)
-  await put(engine, 'a')
-  await scene.beforeCommit(
-    'Own',
-    `assert current_setting('synchronous_commit') = 'on';
+check(
+  "the engine sets up an empty schema that its role owns, regardless of the role's default settings",
+  async (t) => {
+    const defaults = [
+      'default_transaction_isolation = serializable',
+      'standard_conforming_strings = off',
+      'array_nulls = off',
+      'bytea_output = escape',
+      'synchronous_commit = off',
+      "timezone = 'Asia/Tokyo'",
+      'datestyle = German',
+    ].map((setting) => `alter role owner set ${setting};`)
+    await scene.sql(`create role owner login; create schema "Own" authorization owner; ${defaults.join('')}`)
+    const engine = scene.engine(t, 'any', { url: scene.urlOf('owner'), schema: 'Own' })
+    t.is(await get(engine, 'a'), undefined)
+    await put(engine, 'a')
+    await scene.beforeCommit(
+      'Own',
+      `assert current_setting('synchronous_commit') = 'on';
      assert current_setting('transaction_isolation') = 'read committed'`,
-  )
-  await put(engine, 'a', 'one')
-  const other = scene.engine(t, 'other', { url: scene.urlOf('postgres'), schema: 'Own' })
-  t.is(await get(other, 'a'), 'one')
-  t.regex(engine.primary, /^\d{4}-/)
-  t.is(other.primary, engine.primary)
-})
+    )
+    await put(engine, 'a', 'one')
+    const other = scene.engine(t, 'other', { url: scene.urlOf('postgres'), schema: 'Own' })
+    t.is(await get(other, 'a'), 'one')
+    t.regex(engine.primary, /^\d{4}-/)
+    t.is(other.primary, engine.primary)
+  },
+)
 
-check("a schema with the program's own table is refused, and stays as it is", async (t) => {
+check("a schema that contains an application's table gives STORE_FAILED, and is not modified", async (t) => {
   await scene.sql('create schema taken authorization shop; create table taken.log as select 7 as revision')
   const error = await errorOf(t, put(scene.engine(t, 'any', { schema: 'taken' }), 'a'))
   t.like(error, { code: 'STORE_FAILED', outcome: 'rejected' })
@@ -102,14 +108,14 @@ check('a recorded store of format 1 opens, and a newer format is refused', async
   }
 })
 
-check('a missing function is added, and its store is not taken for an empty one', async (t) => {
+check('a missing SQL function is recreated, and the existing data stays readable', async (t) => {
   const engine = scene.engine(t, 'older')
   await put(engine, 'a', 'one')
   await scene.sql('drop function zmqnet_older.read_1(bytea[], bytea[], int[])')
   t.is(await get(engine, 'a'), 'one')
 })
 
-check('keys, values and names of networks stay text', async (t) => {
+check('SQL metacharacters in keys, values and network names are treated as plain data', async (t) => {
   const texts = [
     "'); select 1/0; --",
     '$$',
@@ -135,7 +141,7 @@ check('keys, values and names of networks stay text', async (t) => {
   }
 })
 
-check('the history keeps 64 MiB, and an earlier revision is gone', async (t) => {
+check('the history keeps 64 MiB, and follow() yields "gone" for an earlier revision', async (t) => {
   const engine = scene.engine(t, 'history')
   for (const key of ['a', 'b', 'c']) await put(engine, key)
   // As if the second commit had nearly 64 MiB.
@@ -171,7 +177,7 @@ check(
   },
 )
 
-check('a batch of reads ends after 1 MiB, and the engine asks for the rest', async (t) => {
+check('the server cuts off a batch of reads after 1 MiB, and the engine requests the rest', async (t) => {
   const engine = scene.engine(t, 'large')
   const value = 'x'.repeat(2 ** 18)
   await put(engine, 'a', value)
@@ -185,15 +191,18 @@ check('a batch of reads ends after 1 MiB, and the engine asks for the rest', asy
   t.true(values.every((each) => each === value))
 })
 
-check('an urgent commit passes those that wait, whose batches are bounded', async (t) => {
-  const engine = scene.engine(t, 'urgent')
-  await put(engine, 'first')
-  const large = Array.from({ length: 8 }, (_, index) => put(engine, `k${index}`, 'x'.repeat(2 ** 18)))
-  t.is((await put(engine, 'renewal', 'v', { isUrgent: true })).revision, 2)
-  await Promise.all(large)
-  const batches = 'select count(distinct xmin::text) from zmqnet_urgent.log where revision > 1'
-  t.deepEqual(await scene.sql(batches), [['2']])
-})
+check(
+  'a commit with isUrgent overtakes queued commits, which are sent in batches of limited size',
+  async (t) => {
+    const engine = scene.engine(t, 'urgent')
+    await put(engine, 'first')
+    const large = Array.from({ length: 8 }, (_, index) => put(engine, `k${index}`, 'x'.repeat(2 ** 18)))
+    t.is((await put(engine, 'renewal', 'v', { isUrgent: true })).revision, 2)
+    await Promise.all(large)
+    const batches = 'select count(distinct xmin::text) from zmqnet_urgent.log where revision > 1'
+    t.deepEqual(await scene.sql(batches), [['2']])
+  },
+)
 
 check('an export from LMDB imports into PostgreSQL', async (t) => {
   const from = await nodeWith(t, { dir: temporaryFolder(t) })

@@ -9,7 +9,7 @@ function message(kind, text) {
   return Buffer.concat([Buffer.from(kind), Buffer.of(0, 0, 0, 4 + text.length), Buffer.from(text)])
 }
 
-test('PostgreSQL before 9.6 is refused with its version', async (t) => {
+test('a server older than PostgreSQL 9.6 gives STORE_FAILED, which names its version', async (t) => {
   const login = [message('R', '\0\0\0\0'), message('S', 'server_version\u00009.5.4\0'), message('Z', 'I')]
   const server = createServer((socket) => {
     socket.on('error', () => {}).once('data', () => socket.write(Buffer.concat(login)))

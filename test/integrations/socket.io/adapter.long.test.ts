@@ -95,7 +95,7 @@ test('a broadcast reaches the clients of all servers, with binary data', async (
   t.deepEqual(await end(), [[event], [event], [event]])
 })
 
-test('a broadcast reaches the clients of its room, of its namespace, or of its server', async (t) => {
+test('a broadcast honors to(), except(), local, its namespace and socket.broadcast across servers', async (t) => {
   const sites = await start(t)
   const [alpha, bravo] = sites
   const end = listen(sites)
@@ -115,7 +115,7 @@ test('a broadcast reaches the clients of its room, of its namespace, or of its s
   )
 })
 
-test('a namespace connects the servers that have it', async (t) => {
+test("a broadcast in a custom namespace reaches that namespace's clients on all servers", async (t) => {
   const sites = await start(t)
   for (const { server } of sites) server.of('/custom')
   await meet(sites, '/custom')
@@ -150,7 +150,7 @@ test('a broadcast collects the acknowledgements of all clients', async (t) => {
   t.deepEqual(late[1].toSorted(), [0, 1])
 })
 
-test('a server finds the sockets of all servers, and talks to each of them', async (t) => {
+test('fetchSockets returns the sockets of all servers, and emitWithAck works on a remote one', async (t) => {
   const [alpha, bravo] = await start(t)
   bravo.socket.data = { user: 'Bob' }
   bravo.client.on('question', (reply) => reply('answer'))
@@ -163,7 +163,7 @@ test('a server finds the sockets of all servers, and talks to each of them', asy
   t.is(await found?.timeout(10_000).emitWithAck('question'), 'answer')
 })
 
-test('a server lets the sockets of all servers join and leave rooms', async (t) => {
+test('socketsJoin and socketsLeave apply to the sockets of all servers', async (t) => {
   const sites = await start(t)
   const [alpha, bravo, charlie] = sites
   const rooms = (): string[] => sites.map(({ socket }) => [...socket.rooms].slice(1).toSorted().join())
@@ -180,7 +180,7 @@ test('a server lets the sockets of all servers join and leave rooms', async (t) 
   t.pass()
 })
 
-test('a server disconnects the sockets of all servers, after what it sent before', async (t) => {
+test('disconnectSockets disconnects the clients of all servers, after the events emitted before it', async (t) => {
   const sites = await start(t)
   const ends = sites.map(async ({ client }) => {
     const heard: unknown[] = []
@@ -193,7 +193,7 @@ test('a server disconnects the sockets of all servers, after what it sent before
   for (const heard of await Promise.all(ends)) t.deepEqual(heard, ['bye', 'io server disconnect'])
 })
 
-test('servers send events to each other, and get answers', async (t) => {
+test('serverSideEmit reaches the other servers, and serverSideEmitWithAck collects their replies', async (t) => {
   const [alpha, bravo, charlie] = await start(t)
   const heard: unknown[] = []
   for (const { server } of [alpha, bravo, charlie]) server.on('hello', (...args) => heard.push(args))
@@ -205,7 +205,7 @@ test('servers send events to each other, and get answers', async (t) => {
   t.deepEqual((await alpha.server.serverSideEmitWithAck('question')).toSorted(), [2, '3'])
 })
 
-test('nobody waits for a server that ends, and it takes part when it is back', async (t) => {
+test('serverSideEmitWithAck does not wait for a server that closes, and the server rejoins on restart', async (t) => {
   const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   const node = await startNode(t, { name: 'delta', peers: { ...peers, seeds: [alpha.address] } })
   await until(() => alpha.peers().length === 3, 'alpha knows delta')
@@ -225,7 +225,7 @@ test('nobody waits for a server that ends, and it takes part when it is back', a
   t.is((await sites[0].server.fetchSockets()).length, 3)
 })
 
-test('what the adapter cannot do is an error that says so', async (t) => {
+test('the adapter throws INVALID_ARGUMENT for connectionStateRecovery, or a second server on one node', async (t) => {
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   const start = (options = {}) => new Server({ adapter: createAdapter(alpha), ...options })
   const refused = { name: 'ZmqnetError', code: 'INVALID_ARGUMENT' }

@@ -108,7 +108,7 @@ test('one server with the adapter behaves like one without it', async (t) => {
   t.true(packets > 2000)
 })
 
-test('J13: serverSideEmitWithAck fails at a member that is locked out', async (t) => {
+test('J13: serverSideEmitWithAck fails with NOT_SENT on a node whose invitation has expired', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha'] })
   const io = new Server({ adapter: createAdapter(sim.node('alpha')) })
   t.deepEqual(await io.serverSideEmitWithAck('hello'), [])

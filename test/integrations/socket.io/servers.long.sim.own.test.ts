@@ -21,7 +21,7 @@ async function start(t: ExecutionContext) {
   return { sim, here, there, heard, losses, serve }
 }
 
-test('100,000 emits of one loop arrive in order, although their server stops at once', async (t) => {
+test('100,000 synchronous serverSideEmit calls arrive in order, even if the sender stops right away', async (t) => {
   const { sim, here, heard, losses } = await start(t)
   for (let index = 0; index < 100_000; index += 1) here.serverSideEmit('note', index)
   await here.of('/').adapter.close()
@@ -30,7 +30,7 @@ test('100,000 emits of one loop arrive in order, although their server stops at 
   t.true(heard.every((value, index) => value === index))
 })
 
-test('a small event does not overtake a large one, and has the bytes of the time of its emit', async (t) => {
+test('a small event does not overtake a large one, and its Buffer is copied at the time of the emit', async (t) => {
   const { sim, here, heard } = await start(t)
   const bytes = Buffer.from('small')
   here.serverSideEmit('note', 'large', 'x'.repeat(2_000_000))
@@ -40,13 +40,13 @@ test('a small event does not overtake a large one, and has the bytes of the time
   t.deepEqual(heard.map(String), ['large', 'small'])
 })
 
-test('a namespace works from its first event', async (t) => {
+test('serverSideEmitWithAck works in a namespace immediately after its creation', async (t) => {
   const { sim, here, there } = await start(t)
   there.of('/team').on('question', (reply) => reply('answer'))
   t.deepEqual(await sim.settle(here.of('/team').serverSideEmitWithAck('question')), ['answer'])
 })
 
-test('what a server emits before it has met the others arrives, also when it stops at once', async (t) => {
+test('an event emitted before a server has joined the mesh arrives, even if the server stops right away', async (t) => {
   const { sim, heard, serve } = await start(t)
   await sim.add('new')
   serve('new').serverSideEmit('note', 'first')
@@ -54,14 +54,14 @@ test('what a server emits before it has met the others arrives, also when it sto
   t.deepEqual(heard, ['first'])
 })
 
-test('a server without the namespace adds nothing to the answers', async (t) => {
+test('a server without the namespace adds no results to fetchSockets or to acknowledgments', async (t) => {
   const { sim, here } = await start(t)
   const team = here.of('/team')
   const asked = [team.fetchSockets(), team.serverSideEmitWithAck('a'), team.timeout(5000).emitWithAck('b')]
   t.deepEqual(await sim.settle(Promise.all(asked)), [[], [], []])
 })
 
-test('namespaces cost no messages', async (t) => {
+test('creating namespaces sends no mesh message per namespace', async (t) => {
   const { sim, here } = await start(t)
   const sent = () => sim.node('here').status().counters.sent
   const before = sent()
@@ -70,7 +70,7 @@ test('namespaces cost no messages', async (t) => {
   t.true(sent() - before < 50)
 })
 
-test('the last answer of a server arrives, and then it is not counted', async (t) => {
+test('a reply sent just before the adapter closes still arrives, and then serverCount drops', async (t) => {
   const { sim, here, there } = await start(t)
   there.on('stop', (reply) => {
     there.emit('large', 'x'.repeat(600_000))
@@ -82,7 +82,7 @@ test('the last answer of a server arrives, and then it is not counted', async (t
   t.is(await here.of('/').adapter.serverCount(), 1)
 })
 
-test('a server that is cut off is not awaited, and gets its events afterwards', async (t) => {
+test('serverCount excludes a partitioned server, which gets its events when the partition heals', async (t) => {
   const { sim, here, heard } = await start(t)
   sim.partition(['here'], ['there'])
   await sim.run(10_000)
@@ -93,7 +93,7 @@ test('a server that is cut off is not awaited, and gets its events afterwards', 
   t.is(await here.of('/').adapter.serverCount(), 2)
 })
 
-test('an event that cannot be sent or whose listener throws is reported, and costs no other', async (t) => {
+test('an unserializable event or a throwing listener is reported, and later events still arrive', async (t) => {
   const { sim, here, there, heard, losses } = await start(t)
   sim.node('there').on('handler:failed', () => losses.push('failed'))
   there.on('parse', JSON.parse)
@@ -116,7 +116,7 @@ for (const end of ['stop', 'crash'] as const) {
   })
 }
 
-test('emitWithAck waits only for the servers that counted at the emit', async (t) => {
+test('emitWithAck waits only for the servers that were reachable at the time of the emit', async (t) => {
   const { sim, here, serve } = await start(t)
   t.deepEqual(await sim.settle(here.local.timeout(60_000).emitWithAck('question')), [])
   serve('other')
@@ -137,7 +137,7 @@ test('emitWithAck waits only for the servers that counted at the emit', async (t
   t.true(answeredAt - askedAt >= 8000)
 })
 
-test('a node that is asked while it closes reports no loss, and holds up nobody', async (t) => {
+test('emitWithAck to a closing node neither waits for its shutdown nor causes channel:lost', async (t) => {
   const { sim, here, losses } = await start(t)
   const host = hostOf(sim.node('there'))
   // Another feature needs longer for its last messages.

@@ -3,6 +3,6 @@
 import test from 'ava'
 import { loadTraces } from '../../../src/integrations/traces/load.ts'
 
-test('without OpenTelemetry, nothing is loaded for traces', async (t) => {
+test('loadTraces returns undefined if the application does not use OpenTelemetry', async (t) => {
   t.is(await loadTraces(), undefined)
 })

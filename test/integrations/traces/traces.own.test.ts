@@ -37,7 +37,7 @@ function spanOf(name: string): ReadableSpan | undefined {
   return exporter.getFinishedSpans().find((span) => span.name === name)
 }
 
-test('calls, also those of handlers, broadcasts and topics continue the trace of the sender', async (t) => {
+test("calls, nested calls, broadcasts and published messages continue the sender's trace", async (t) => {
   const { alpha, bravo, charlie, peers } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   bravo.handle('outer', (body, context) => context.call('inner', body))
   charlie.handle('inner', (body) => body)
@@ -62,7 +62,7 @@ test('calls, also those of handlers, broadcasts and topics continue the trace of
   t.deepEqual(called(), ['call inner > call inner', 'call inner > handle inner', 'root > call inner'])
 })
 
-test('a span has the outcome of a call that failed', async (t) => {
+test('the spans of a failed call have the ERROR status, the error type and the outcome', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('fail', () => Promise.reject(new Error('no paper')))
   await errorOf(t, alpha.call('fail', 1, { to: 'bravo' }))
@@ -82,7 +82,7 @@ test('a span has the outcome of a call that failed', async (t) => {
   })
 })
 
-test('a stream has one span at each end, also that of a client', async (t) => {
+test('a stream has one span at each end, whether a node or a client reads it', async (t) => {
   const { alpha, bravo, peers } = await startMesh(t, ['alpha', 'bravo'])
   bravo.handle('count', async function* () {
     yield* [1, 2, 3]
@@ -93,7 +93,7 @@ test('a stream has one span at each end, also that of a client', async (t) => {
   }
 })
 
-test('a job continues the trace that added it, unless it is a schedule or has no room', async (t) => {
+test('a job continues the trace that added it, unless it is a schedule or its headers are too large', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'zmqnet-traces-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
   const store = { dir }

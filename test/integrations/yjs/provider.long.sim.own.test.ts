@@ -66,7 +66,7 @@ async function failure(
   )
 }
 
-test('a change reaches all nodes, and whoever opens the document later has it, too', async (t) => {
+test('a document change reaches other nodes, including one that opens the document later', async (t) => {
   const { sim, share } = await start(t)
   const alpha = share('alpha')
   const bravo = share('bravo')
@@ -84,14 +84,14 @@ test('a change reaches all nodes, and whoever opens the document later has it, t
   t.is(limits(charlie).get('perMinute'), 600)
 })
 
-test('a node to which nobody sends a document is synced', async (t) => {
+test('a provider becomes synced when no other node shares its document', async (t) => {
   const { sim, share } = await start(t)
   const alpha = share('alpha')
   await sim.run(100)
   t.true(alpha.synced)
 })
 
-test('changes of one turn of the event loop travel together', async (t) => {
+test('changes made in one event loop turn are sent in one request per peer', async (t) => {
   const { sim, alpha, bravo } = await startShared(t)
   const before = sim.trace.length
   for (let count = 0; count < 100; count += 1) limits(alpha).set(`key ${count}`, count)
@@ -101,7 +101,7 @@ test('changes of one turn of the event loop travel together', async (t) => {
   t.is(sent.length, 2, sent.join('\n'))
 })
 
-test('a deletion is a change that is confirmed, too', async (t) => {
+test('confirmed() also waits for a deletion to reach the other nodes', async (t) => {
   const { sim, alpha, bravo, charlie } = await startShared(t)
   limits(alpha).set('perMinute', 600)
   await sim.settle(alpha.confirmed())
@@ -115,7 +115,7 @@ test('a deletion is a change that is confirmed, too', async (t) => {
   t.is(limits(charlie).size, 0)
 })
 
-test('confirmed says who is behind, and so does an event', async (t) => {
+test('the TIMEOUT of confirmed() and the "behind" event name the members that lack a change', async (t) => {
   const { sim, alpha } = await startShared(t)
   const events: string[] = []
   alpha.on('behind', (members) => events.push(members.map(({ peer, text }) => `${peer} ${text}`).join()))
@@ -135,7 +135,7 @@ test('confirmed says who is behind, and so does an event', async (t) => {
   t.is(events.at(-1), '')
 })
 
-test('a member that does not share the document is named when a confirmation needs it', async (t) => {
+test("a failed confirmed('all') names the member that does not share the document", async (t) => {
   const { sim, share } = await start(t)
   const alpha = share('alpha')
   share('bravo')
@@ -145,7 +145,7 @@ test('a member that does not share the document is named when a confirmation nee
   t.regex(message, /1 others have them, not 2; charlie does not share this document$/)
 })
 
-test('when a node dies, those that have its last change give it to the others', async (t) => {
+test('when a node crashes, the nodes that have its last change forward it to the others', async (t) => {
   const { sim, alpha, bravo, charlie } = await startShared(t)
   sim.cut('alpha', 'charlie')
   limits(alpha).set('perMinute', 600)
@@ -156,7 +156,7 @@ test('when a node dies, those that have its last change give it to the others', 
   t.is(limits(charlie).get('perMinute'), 600)
 })
 
-test('a node sends its last changes when it closes', async (t) => {
+test('a closing node sends its last document changes, and then confirmed() fails with CLOSED', async (t) => {
   const { sim, alpha, bravo } = await startShared(t)
   sim.after(0, () => limits(alpha).set('perMinute', 600), 'alpha')
   await sim.stop('alpha')
@@ -164,7 +164,7 @@ test('a node sends its last changes when it closes', async (t) => {
   t.is((await failure(sim, alpha.confirmed())).code, 'CLOSED')
 })
 
-test('a node that closes while earlier changes are on their way sends the newest ones, too', async (t) => {
+test('a node that closes while earlier changes are in flight also sends the newest ones', async (t) => {
   const { sim, alpha, bravo } = await startShared(t)
   limits(alpha).set('first', 1)
   await sim.run(0)
@@ -173,7 +173,7 @@ test('a node that closes while earlier changes are on their way sends the newest
   t.deepEqual(limits(bravo).toJSON(), { first: 1, second: 2 })
 })
 
-test('a node that closes before it knows what others have sends them its changes', async (t) => {
+test('a node that closes before the initial sync still sends its changes', async (t) => {
   const { sim, share } = await start(t)
   const charlie = share('charlie')
   await sim.run(100)
@@ -184,7 +184,7 @@ test('a node that closes before it knows what others have sends them its changes
   t.deepEqual(limits(charlie).toJSON(), { first: 1 })
 })
 
-test('a document of many megabytes is shared', async (t) => {
+test('a 5 MB document and a 5 MB update to it are replicated', async (t) => {
   const { sim, share } = await start(t, ['alpha', 'bravo'])
   const alpha = share('alpha')
   alpha.doc.getText('book').insert(0, 'word '.repeat(1_000_000))
@@ -197,25 +197,28 @@ test('a document of many megabytes is shared', async (t) => {
 })
 
 // Awareness renews each state after 15 s of real time, which the other tests of this file can take.
-test.serial('the presence of a node ends with the node, and returns with it', async (t) => {
-  const { sim, alpha, bravo } = await startShared(t)
-  const users = (): unknown[] => [...alpha.awareness.getStates().values()].map(({ user }) => user)
-  alpha.awareness.setLocalStateField('user', 'Ann')
-  bravo.awareness.setLocalStateField('user', 'Bob')
-  await sim.run(100)
-  t.deepEqual(users(), ['Ann', 'Bob'])
-  sim.partition(['alpha'], ['bravo', 'charlie'])
-  await sim.run(5000)
-  t.deepEqual(users(), ['Ann'])
-  sim.heal()
-  await sim.run(5000)
-  t.deepEqual(users(), ['Ann', 'Bob'])
-  bravo.destroy()
-  await sim.run(100)
-  t.deepEqual(users(), ['Ann'])
-})
+test.serial(
+  "a node's awareness state is removed during a partition and on destroy(), and returns after healing",
+  async (t) => {
+    const { sim, alpha, bravo } = await startShared(t)
+    const users = (): unknown[] => [...alpha.awareness.getStates().values()].map(({ user }) => user)
+    alpha.awareness.setLocalStateField('user', 'Ann')
+    bravo.awareness.setLocalStateField('user', 'Bob')
+    await sim.run(100)
+    t.deepEqual(users(), ['Ann', 'Bob'])
+    sim.partition(['alpha'], ['bravo', 'charlie'])
+    await sim.run(5000)
+    t.deepEqual(users(), ['Ann'])
+    sim.heal()
+    await sim.run(5000)
+    t.deepEqual(users(), ['Ann', 'Bob'])
+    bravo.destroy()
+    await sim.run(100)
+    t.deepEqual(users(), ['Ann'])
+  },
+)
 
-test('the presence of a browser is shared, also when it moves to another node', async (t) => {
+test("a browser's awareness state follows it to another node, and is removed when that node crashes", async (t) => {
   const { sim, alpha, bravo, charlie } = await startShared(t)
   const browser = {
     states: new Map([[7, { user: 'Eve' }]]),
@@ -240,7 +243,7 @@ test('the presence of a browser is shared, also when it moves to another node', 
   t.false(charlie.awareness.getStates().has(7))
 })
 
-test('two nodes that use a name for different types keep their documents, and learn why', async (t) => {
+test('on a Yjs type conflict between two nodes, both keep their data and confirmed() reports the conflict', async (t) => {
   const { sim, share } = await start(t, ['alpha', 'bravo'])
   const alpha = share('alpha')
   const bravo = share('bravo')
@@ -256,7 +259,7 @@ test('two nodes that use a name for different types keep their documents, and le
   t.is(String(bravo.doc.getText('limits')), 'none')
 })
 
-test('bytes that are not an update are refused, and leave the document as it was', async (t) => {
+test('an invalid Yjs update is refused, and leaves the document unchanged', async (t) => {
   const { sim, alpha, bravo } = await startShared(t)
   limits(alpha).set('perMinute', 600)
   limits(alpha).set('perHour', 'many')
@@ -279,7 +282,7 @@ test('bytes that are not an update are refused, and leave the document as it was
   t.deepEqual(before, whole)
 })
 
-test('wrong arguments are refused', async (t) => {
+test('ZmqnetProvider and confirmed() reject invalid arguments with INVALID_ARGUMENT', async (t) => {
   const { sim, share } = await start(t, ['alpha'])
   const alpha = share('alpha')
   const node: Node = sim.node('alpha')
@@ -297,7 +300,7 @@ function atSync(provider: ZmqnetProvider): Promise<unknown> {
   return new Promise((resolve) => provider.once('sync', () => resolve(limits(provider).toJSON())))
 }
 
-test('two nodes that open a document together have at "sync" what a third one had', async (t) => {
+test('two nodes that open a document at the same time have a third node\'s content when "sync" fires', async (t) => {
   const { sim, share } = await start(t)
   limits(share('charlie')).set('perMinute', 600)
   await sim.run(200)
@@ -321,7 +324,7 @@ test('a document is not synced until its node has reached a seed', async (t) => 
 })
 
 for (const seeds of [undefined, ['alpha'], NAMES]) {
-  test(`the document of the first node is synced, with ${seeds?.length ?? 0} of 3 as seeds`, async (t) => {
+  test(`a document is synced on the first node to start, with ${seeds?.length ?? 0} of 3 nodes as seeds`, async (t) => {
     const { sim, share } = await start(t, NAMES, seeds)
     for (const name of NAMES) sim.crash(name)
     await sim.restart('alpha')
@@ -329,7 +332,7 @@ for (const seeds of [undefined, ['alpha'], NAMES]) {
   })
 }
 
-test('a listed member that is down does not hold up "sync"', async (t) => {
+test('a member of the peers list that is down does not delay the "sync" event', async (t) => {
   const { sim, share, bravo } = await startShared(t)
   limits(bravo).set('perMinute', 600)
   sim.crash('charlie')
@@ -338,7 +341,7 @@ test('a listed member that is down does not hold up "sync"', async (t) => {
   t.deepEqual(await sim.settle(atSync(share('alpha')), 5000), { perMinute: 600 })
 })
 
-test('a document that changes all the time is synced and confirmed', async (t) => {
+test('"sync" fires and confirmed() resolves even while the document changes continuously', async (t) => {
   const { sim, share } = await start(t, ['alpha', 'bravo'])
   share('bravo')
   await sim.run(100)
@@ -347,7 +350,7 @@ test('a document that changes all the time is synced and confirmed', async (t) =
   await t.notThrowsAsync(sim.settle(Promise.all([atSync(alpha), alpha.confirmed()]), 500))
 })
 
-test('a destroyed provider is not synced, and shows nobody else', async (t) => {
+test('after destroy(), a provider is not synced and drops remote awareness states', async (t) => {
   const { sim, alpha, bravo } = await startShared(t)
   bravo.awareness.setLocalStateField('user', 'Bob')
   await sim.runUntil(() => alpha.synced && alpha.awareness.getStates().has(bravo.doc.clientID))
@@ -356,7 +359,7 @@ test('a destroyed provider is not synced, and shows nobody else', async (t) => {
   t.false(alpha.awareness.getStates().has(bravo.doc.clientID))
 })
 
-test('an answer that arrives after destroy() changes nothing', async (t) => {
+test('a sync reply that arrives after destroy() does not change the document', async (t) => {
   const { sim, share } = await start(t, ['alpha', 'bravo'])
   limits(share('bravo')).set('perMinute', 600)
   await sim.run(1000)
@@ -367,7 +370,7 @@ test('an answer that arrives after destroy() changes nothing', async (t) => {
   t.deepEqual([alpha.synced, limits(alpha).size], [false, 0])
 })
 
-test('a node without documents costs one request, however many documents the others have', async (t) => {
+test('a node without documents gets one sync request per peer, however many documents the peers have', async (t) => {
   const { sim, share } = await start(t)
   for (let count = 0; count < 20; count += 1)
     for (const name of ['alpha', 'bravo']) share(name, `page ${count}`)
@@ -391,7 +394,7 @@ test('"sync" waits for a member that has just opened its first document', async 
 })
 
 for (const state of ['open', 'destroyed']) {
-  test(`a planned stop delivers a large last change of a provider that is ${state}`, async (t) => {
+  test(`a graceful shutdown delivers a large last change of a provider that is ${state}`, async (t) => {
     const { sim, alpha, bravo } = await startShared(t)
     alpha.doc.getText('book').insert(0, 'word '.repeat(400_000))
     if (state === 'destroyed') alpha.destroy()
@@ -400,7 +403,7 @@ for (const state of ['open', 'destroyed']) {
   })
 }
 
-test('a node that stops right after its start delivers what its document had', async (t) => {
+test("a node that stops right after its start still delivers its document's existing content", async (t) => {
   const { sim, share } = await start(t, ['alpha'], ['alpha'])
   const alpha = share('alpha')
   const doc = new Y.Doc()
@@ -410,7 +413,7 @@ test('a node that stops right after its start delivers what its document had', a
   t.deepEqual(limits(alpha).toJSON(), { stored: 1, new: 2 })
 })
 
-test('last changes that the drain cuts off are reported', async (t) => {
+test('changes that are still unsent when the drain times out are logged', async (t) => {
   const { sim, alpha } = await startShared(t)
   await sim.settle(alpha.confirmed())
   sim.pause('bravo')
@@ -419,7 +422,7 @@ test('last changes that the drain cuts off are reported', async (t) => {
   t.true(sim.trace.some((line) => /Changes of documents .* cut off: 1/.test(line)))
 })
 
-test('newcomers that have met each other still wait for a seed that is late', async (t) => {
+test('"sync" waits for a stalled seed, even if two restarted nodes have already reached each other', async (t) => {
   const { sim, share } = await start(t, NAMES, NAMES)
   for (const name of ['bravo', 'charlie']) await sim.stop(name)
   share('alpha').doc.getMap('limits').set('x', 42)
@@ -439,7 +442,7 @@ for (const [count, length, state] of [
   [2000, 10_000, 'not synced'],
   [200, 100_000, 'just opened at the other end'],
 ] as const) {
-  test(`a planned stop delivers the last changes of ${count} documents that are ${state}`, async (t) => {
+  test(`a graceful shutdown delivers the last changes of ${count} documents that are ${state}`, async (t) => {
     const { sim, share } = await start(t, ['alpha', 'bravo'])
     const open = (name: string) => Array.from({ length: count }, (_, page) => share(name, `page ${page}`).doc)
     const sources = open('alpha')
@@ -452,7 +455,7 @@ for (const [count, length, state] of [
   })
 }
 
-test('last changes that a member refuses, or dies without, are reported', async (t) => {
+test('channel:lost reports last changes that a member refused, or missed because it crashed', async (t) => {
   const { sim, alpha, bravo } = await startShared(t)
   const losses: string[] = []
   sim.node('alpha').on('channel:lost', ({ peer, reason, count }) => losses.push(`${peer} ${reason} ${count}`))
@@ -463,7 +466,7 @@ test('last changes that a member refuses, or dies without, are reported', async 
   t.deepEqual(losses.sort(), ['bravo unsendable 1', 'charlie unreachable 1'])
 })
 
-test('a member that returns while a call waits for it gets later changes', async (t) => {
+test('a member that restarts while a call to it is pending still gets later document changes', async (t) => {
   const { sim, share } = await start(t, NAMES, ['alpha'])
   const [bravo] = ['bravo', 'alpha', 'charlie'].map((name) => share(name))
   limits(bravo).set('first', 1)
@@ -490,7 +493,7 @@ test('a member that returns while a call waits for it gets later changes', async
   t.deepEqual(limits(charlie).toJSON(), { first: 1, second: 2 })
 })
 
-test('last changes for a member that leaves meanwhile are not a loss', async (t) => {
+test('channel:lost is not emitted for last changes to a member that leaves in the meantime', async (t) => {
   const { sim, share } = await start(t, NAMES, ['alpha'])
   const [bravo] = ['bravo', 'charlie'].map((name) => share(name))
   await sim.run(1000)
@@ -503,7 +506,7 @@ test('last changes for a member that leaves meanwhile are not a loss', async (t)
   t.deepEqual(losses, [])
 })
 
-test('J13: a member that is locked out confirms nothing, also if it knows no others', async (t) => {
+test('J13: confirmed() fails with TIMEOUT on a node whose invitation has expired, even if it is alone', async (t) => {
   const { sim, share } = await start(t, ['alpha'])
   const provider = share('alpha')
   await sim.settle(provider.confirmed())
@@ -511,7 +514,7 @@ test('J13: a member that is locked out confirms nothing, also if it knows no oth
   await t.throwsAsync(sim.settle(provider.confirmed()), { code: 'TIMEOUT', message: /it has expired/ })
 })
 
-test('a listener of a provider that throws or rejects is logged, and the others still run', async (t) => {
+test("a provider's listener that throws or rejects is logged, and the other listeners still run", async (t) => {
   const { sim, share } = await start(t, ['alpha'])
   const provider = share('alpha')
   provider.on('sync', () => {

@@ -50,7 +50,7 @@ function twoSteps() {
   return { handler, second }
 }
 
-test('JSON is a value, and anything else is bytes', async (t) => {
+test('the gateway parses a JSON body into a value, and passes other content types as bytes', async (t) => {
   const { worker, url } = await scene(t)
   worker.handle('work', (body) => (Buffer.isBuffer(body) ? body : { body, bytes: Buffer.from('a') }))
   t.is(await outcome(post(url, JSON_TYPE, '["ü"]')), '200 {"body":["ü"],"bytes":{"base64":"YQ=="}}')
@@ -59,7 +59,7 @@ test('JSON is a value, and anything else is bytes', async (t) => {
   t.deepEqual([bytes.headers['content-type'], await text(bytes)], ['application/octet-stream', '[1'])
 })
 
-test('bad requests get their status, and run nothing', async (t) => {
+test('invalid requests get 400, 401, 404, 405 or 413, and do not run the handler', async (t) => {
   const { worker, server, url } = await scene(t, { maxBody: 100 })
   const held = new HeldHandler()
   worker.handle('work', held.handle)
@@ -86,13 +86,13 @@ test('bad requests get their status, and run nothing', async (t) => {
   t.is(await outcome(post(url, {}, Buffer.alloc(100))), '200 "done"')
 })
 
-test('the route is off by default, and never on without a token', async (t) => {
+test('the /call route is off by default, and serveHttp refuses to enable it without a token', async (t) => {
   const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
   t.is((await post(`${(await serveHttp(node, { token })).url}/call/work`)).resume().statusCode, 405)
   t.regex((await errorOf(t, serveHttp(node, { call: ['work'], token: '' }))).message, /ZMQNET_HTTP_TOKEN/)
 })
 
-test('the status says whether a handler ran', async (t) => {
+test('the gateway responds 500 if the handler fails, 503 without a worker, and 504 if the call is cut off', async (t) => {
   const { gateway, worker, server, url } = await scene(t)
   const held = new HeldHandler()
   worker.handle('work', (body) => (body === undefined ? held.handle() : Promise.reject(new Error('no'))))
@@ -106,7 +106,7 @@ test('the status says whether a handler ran', async (t) => {
   t.regex(await cut, /^504 /)
 })
 
-test('a query gives options, or an error that says what is wrong', (t) => {
+test('readQuery parses a query string into call options, or throws INVALID_ARGUMENT', (t) => {
   t.deepEqual(readQuery('?key=a%20b&where=zone=a&where=x==&deadline=1.5s&wait=20', false), {
     ...{ key: 'a b', where: { zone: 'a', x: '=' } },
     ...{ deadline: 1500, wait: 20, maxPause: 300_000 },
@@ -127,7 +127,7 @@ test('a query gives options, or an error that says what is wrong', (t) => {
   t.true(accepted > 0)
 })
 
-test('a closed connection cancels its calls, also those that were sent ahead', async (t) => {
+test('closing the HTTP connection aborts its calls, including pipelined ones', async (t) => {
   const { worker, url } = await scene(t)
   const signals: AbortSignal[] = []
   worker.handle('work', (_, { signal }) => {
@@ -141,7 +141,7 @@ test('a closed connection cancels its calls, also those that were sent ahead', a
   t.true(await until(() => signals.every(({ aborted }) => aborted), 'both are cancelled'))
 })
 
-test('a shared server keeps its own routes, and its idle timeout spares a slow call', async (t) => {
+test('a shared HTTP server keeps its own routes, and its idle timeout does not end a slow call', async (t) => {
   const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
   const server = createServer((_, response) => response.end('ours')).listen(0, '127.0.0.1')
   t.teardown(() => server.close())
@@ -157,7 +157,7 @@ test('a shared server keeps its own routes, and its idle timeout spares a slow c
   t.is(await outcome(post(`${url}/call/other`)), '200 ours')
 })
 
-test('each item is one line of JSON, and the last event says how the stream ended', async (t) => {
+test('a stream sends each item as one SSE data line of JSON, and ends with an "end" or "error" event', async (t) => {
   const { worker, url } = await scene(t)
   worker.handle('work', async function* (fails) {
     yield* ['', 'a\n\nevent: end\r\u2028', undefined, Buffer.from('a')]
@@ -172,7 +172,7 @@ test('each item is one line of JSON, and the last event says how the stream ende
   t.regex(await text(await post(url)), /Accept: text\/event-stream/)
 })
 
-test('a client that never reads holds up the generator, and then loses its place', async (t) => {
+test('a client that never reads applies backpressure to the generator, and gets an error after maxPause', async (t) => {
   const { worker, url } = await scene(t)
   const ended = signal<number>()
   worker.handle('work', async function* () {
@@ -189,7 +189,7 @@ test('a client that never reads holds up the generator, and then loses its place
 })
 
 for (const what of ['gateway', 'server'] as const) {
-  test(`a planned stop of the ${what} serves calls until the earlier ones end, then closes the port`, async (t) => {
+  test(`close() of the ${what} accepts new calls until the earlier ones end, then closes the port`, async (t) => {
     const parts = await scene(t)
     const steps = [twoSteps(), twoSteps()]
     parts.worker.handle('work', (index) => steps[index].handler())
@@ -226,36 +226,42 @@ async function untilRefused(url: string): Promise<void> {
   }, 'a closed port')
 }
 
-test.serial('a stop serves the connections that still wait in the backlog of its port', async (t) => {
-  const { worker, server, url } = await scene(t)
-  worker.handle('work', () => 1)
-  const answers = Array.from({ length: 50 }, () => outcome(post(url)))
-  await server.close({ drain: 60_000 })
-  t.deepEqual([...new Set(await Promise.all(answers))], ['200 1'])
-})
+test.serial(
+  "server.close() serves the connections that are still in the port's accept backlog",
+  async (t) => {
+    const { worker, server, url } = await scene(t)
+    worker.handle('work', () => 1)
+    const answers = Array.from({ length: 50 }, () => outcome(post(url)))
+    await server.close({ drain: 60_000 })
+    t.deepEqual([...new Set(await Promise.all(answers))], ['200 1'])
+  },
+)
 
-test.serial('a stop serves a call on an idle connection that arrives while the gateway stalls', async (t) => {
-  if (skipsWithout(t, 'instant refusal')) return
-  const { worker, server, url } = await scene(t)
-  worker.handle('work', () => 1)
-  const call = `POST /call/work HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer ${token}\r\n\r\n`
-  const socket = connect(Number(new URL(url).port), '127.0.0.1')
-  let answers = ''
-  socket.on('error', () => {}).on('data', (bytes) => (answers += bytes))
-  socket.write(call)
-  await until(() => answers.endsWith('1\n'), 'the first answer')
-  const closed = server.close({ drain: 60_000 })
-  await untilRefused(server.url)
-  // From here, the event loop runs its timers before it reads.
-  await setImmediate()
-  socket.write(call)
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100)
-  await closed
-  await until(() => socket.closed, 'the end of the connection')
-  t.is(answers.match(/200 OK/g)?.length, 2)
-})
+test.serial(
+  'server.close() serves a request that arrives on an idle connection during an event loop stall',
+  async (t) => {
+    if (skipsWithout(t, 'instant refusal')) return
+    const { worker, server, url } = await scene(t)
+    worker.handle('work', () => 1)
+    const call = `POST /call/work HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer ${token}\r\n\r\n`
+    const socket = connect(Number(new URL(url).port), '127.0.0.1')
+    let answers = ''
+    socket.on('error', () => {}).on('data', (bytes) => (answers += bytes))
+    socket.write(call)
+    await until(() => answers.endsWith('1\n'), 'the first answer')
+    const closed = server.close({ drain: 60_000 })
+    await untilRefused(server.url)
+    // From here, the event loop runs its timers before it reads.
+    await setImmediate()
+    socket.write(call)
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1100)
+    await closed
+    await until(() => socket.closed, 'the end of the connection')
+    t.is(answers.match(/200 OK/g)?.length, 2)
+  },
+)
 
-test('a stop leaves a shared server to its program', async (t) => {
+test("after close(), a shared HTTP server passes the gateway's routes to the application's handler", async (t) => {
   const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0' })
   const server = createServer((_, response) => response.end('ours')).listen(0, '127.0.0.1')
   t.teardown(() => server.close())
@@ -265,7 +271,7 @@ test('a stop leaves a shared server to its program', async (t) => {
   t.is(await outcome(post(`${url}/call/work`, { expect: '100-continue' }, 'a')), '200 ours')
 })
 
-test('a call waits for a gateway that is starting', async (t) => {
+test('a request that arrives while the gateway is starting is held and then served', async (t) => {
   const server = await listenHttp({})
   const started = answerWhileStarting(server, true)
   const answer = outcome(post(`http://127.0.0.1:${server.address().port}/call/work`, JSON_TYPE, '1'))
@@ -277,13 +283,13 @@ test('a call waits for a gateway that is starting', async (t) => {
   t.is(await answer, '200 2')
 })
 
-test('an idle connection is kept longer than a proxy keeps it', async (t) => {
+test("the gateway announces a keep-alive timeout of 75 s, longer than a proxy's", async (t) => {
   const { url } = await scene(t)
   const { headers } = (await post(`${url}?wait=0`, { connection: 'keep-alive' })).resume()
   t.is(headers['keep-alive'], 'timeout=75')
 })
 
-test('integers keep their digits, and JSON that no body can hold is refused', async (t) => {
+test('the gateway preserves 64-bit integers, and rejects JSON that is too deep or has __proto__', async (t) => {
   const { worker, url } = await scene(t)
   worker.handle('work', (ids) => [ids, ids.map((id) => typeof id)])
   const ids = '[1234567890123456789,1234567890123456800]'
@@ -292,7 +298,7 @@ test('integers keep their digits, and JSON that no body can hold is refused', as
   t.regex(await text(await post(url, JSON_TYPE, '{"__proto__":1}')), /\(rename it\) at __proto__/)
 })
 
-test('encodings, weights and whole URLs are treated as HTTP says', async (t) => {
+test('the gateway handles Content-Encoding, Accept q-values and absolute request URLs per the HTTP spec', async (t) => {
   const { worker, url } = await scene(t)
   worker.handle('work', () => 1)
   t.is(await outcome(post(url, { 'content-encoding': 'gzip' }, 'a')), '415 INVALID_BODY')
@@ -304,7 +310,7 @@ test('encodings, weights and whole URLs are treated as HTTP says', async (t) => 
   t.is(await text((await once(whole.end(), 'response'))[0]), '1\n')
 })
 
-test('a client that expects "100 Continue" gets it only when its body is wanted', async (t) => {
+test('"Expect: 100-continue" gets a 100 only if the token and the content length are acceptable', async (t) => {
   const { worker, url } = await scene(t, { maxBody: 3 })
   worker.handle('work', () => 1)
   const statuses = async (body: string, given = token): Promise<number[]> => {
@@ -327,7 +333,7 @@ test('a client that expects "100 Continue" gets it only when its body is wanted'
   )
 })
 
-test('only listed headers reach the handler, with the content type', async (t) => {
+test('only the headers in passHeaders, plus the content type, reach the handler', async (t) => {
   const { gateway, worker, url } = await scene(t, { passHeaders: ['X-User', 'authorization', 'constructor'] })
   worker.handle('work', (_, { headers }) => headers)
   const sent = { ...JSON_TYPE, 'X-USER': 'Ann', cookie: 'a', 'zmqnet.client': 'b' }
@@ -344,7 +350,7 @@ test('only listed headers reach the handler, with the content type', async (t) =
     })
 })
 
-test('on request, the status of a handler from 400 to 499 is that of the response', async (t) => {
+test("with passStatus, a handler error's status from 400 to 499 becomes the response status", async (t) => {
   const { gateway, worker, url } = await scene(t, { passStatus: true })
   worker.handle('work', (status) => Promise.reject(Object.assign(new Error('no'), { status })))
   for (const [given, status] of Object.entries({ 399: 500, 400: 400, 499: 499, 503: 500, 404.5: 500 }))
@@ -355,7 +361,7 @@ test('on request, the status of a handler from 400 to 499 is that of the respons
 })
 
 for (const what of ['gateway', 'server', 'worker'] as const) {
-  test(`a stream that the end of the ${what} cuts off ends with an error`, async (t) => {
+  test(`a stream ends with an error event when the ${what} closes with drain: 0`, async (t) => {
     const parts = await scene(t)
     parts.worker.handle('work', twoSteps().handler)
     const received = text(await post(parts.url, EVENTS))
@@ -364,7 +370,7 @@ for (const what of ['gateway', 'server', 'worker'] as const) {
   })
 }
 
-test('the gateway advises event streams only for a verb that streams', async (t) => {
+test('an error suggests "Accept: text/event-stream" only if the called verb itself streams', async (t) => {
   const { worker, url } = await scene(t)
   const messageOf = async (handler: Parameters<typeof worker.handle>[1]): Promise<string> => {
     worker.handle('work', handler)

@@ -23,7 +23,7 @@ async function start(t, options = {}) {
   return node
 }
 
-test('the gateway adds a job and gives its state, only for listed verbs and with the token', async (t) => {
+test('/jobs adds a job and returns its state, only for listed verbs and with the bearer token', async (t) => {
   const node = await start(t, { store: { dir: await makeFolder(t) }, jobs: true })
   await node.store.get('opened', { deadline: HANGS_MS })
   node.handle('mail', ({ to }) => (to === 0 ? new Map() : to * 2))
@@ -65,7 +65,7 @@ test('the gateway adds a job and gives its state, only for listed verbs and with
   t.is((await node.jobs.list('mail', 'waiting')).jobs.length, 1)
 })
 
-test('a route without listed verbs stays with the program, and jobs need a token', async (t) => {
+test('a shared server passes unlisted routes to the application, and the jobs option requires a token', async (t) => {
   const node = await start(t)
   const server = createServer((_, response) => response.end('program')).listen(0, '127.0.0.1')
   t.teardown(() => server.close().closeAllConnections())
@@ -78,7 +78,7 @@ test('a route without listed verbs stays with the program, and jobs need a token
   await t.throwsAsync(serveHttp(node, { jobs: ['mail'], token: '' }), { message: /need a token/ })
 })
 
-test('the gateway takes a priority and compound delays, and names the limit of a job', async (t) => {
+test('POST /jobs accepts priority and delays such as 1h30m, and its 413 names the job size limit', async (t) => {
   const node = await start(t, { store: { dir: await makeFolder(t) } })
   await node.store.get('opened', { deadline: HANGS_MS })
   const { url } = await serveHttp(node, { jobs: ['mail'], token, maxBody: 250_000 })
@@ -97,7 +97,7 @@ test('the gateway takes a priority and compound delays, and names the limit of a
   t.notRegex(refusal, /max-body/)
 })
 
-test('job ids whose percent-encoding is invalid stay different, and can be read', async (t) => {
+test('job ids with invalid percent-encoding stay distinct, and can be read back', async (t) => {
   const node = await start(t, { store: { dir: await makeFolder(t) } })
   await node.store.get('opened', { deadline: HANGS_MS })
   const { url } = await serveHttp(node, { jobs: ['mail'], token })

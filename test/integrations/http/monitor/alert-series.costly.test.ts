@@ -17,7 +17,7 @@ import { secureFiles } from '../../../support/secure-mesh.ts'
 const DAY = 86_400_000
 const SLOW_MS = 500
 
-test('aborted calls, expired messages and attempts of jobs have series of their own', async (t) => {
+test('the metrics count aborted calls, expired messages and postponed jobs separately from failures', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['hub'], store: true, jobs: true })
   const node = sim.node('hub')
   const metrics = createMetrics(node)
@@ -59,7 +59,7 @@ test('aborted calls, expired messages and attempts of jobs have series of their 
   )
 })
 
-test('an old backlog is a note, and a yellow line on the dashboard', async (t) => {
+test('an old job backlog is shown on the dashboard as a note, not at the level "bad"', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['hub'], store: true, jobs: true })
   const node = sim.node('hub')
   node.handle('pdf', () => new Promise(() => {}), { concurrency: 1 })
@@ -71,7 +71,7 @@ test('an old backlog is a note, and a yellow line on the dashboard', async (t) =
   t.regex(text, /"pdf" are behind: 2 due/)
 })
 
-test('the first warning of an expiry comes 14 days ahead, or without a log in the last quarter', (t) => {
+test("watchExpiry first warns 14 days ahead, or without a log only in a short invitation's last quarter", (t) => {
   const firstDay = (lifeDays, log) => {
     let [now, next, warnedAt] = [0]
     const after = (ms, run) => {
@@ -96,7 +96,7 @@ test('the first warning of an expiry comes 14 days ahead, or without a log in th
   t.deepEqual([firstDay(100, {}), firstDay(2, {}), firstDay(100), firstDay(2)], [86, 0, 86, 1.5])
 })
 
-test('a client warns of its expiry, and its node exports that time', async (t) => {
+test('a client warns that its invitation will expire, and its node exports the expiry as a metric', async (t) => {
   const { authority, peers, invite } = await secureFiles(t, ['alpha'])
   const alpha = await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })
   const [log, seconds] = [new LogLines(), Math.round((Date.now() + DAY) / 1000)]
@@ -115,19 +115,22 @@ function wallClock(t): (byMs: number) => void {
   return (byMs) => Object.assign(Date, { now: () => now() + byMs })
 }
 
-test.serial('an expired member is ready while it is alone, and not when a peer refuses it', async (t) => {
-  const { authority, peers, invite } = await secureFiles(t, ['alpha', 'bravo'])
-  const { line } = authority.invite('bravo', { until: Date.now() + DAY })
-  const bravo = await startNode(t, { name: 'bravo', peers, invite: line, log: new LogLines() })
-  wallClock(t)(2 * DAY)
-  t.deepEqual(await new ReadinessCheck(bravo).whyNotReady(0), [])
-  const alpha = await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })
-  await until(() => bravo.peers()[0].link === 'refused', 'it is refused')
-  t.regex(String(await new ReadinessCheck(bravo).whyNotReady(0)), /refused by alpha: expired/)
-  t.deepEqual(await new ReadinessCheck(alpha).whyNotReady(0), [])
-})
+test.serial(
+  'a member with an expired invitation is ready while alone, and not ready once a peer refuses it',
+  async (t) => {
+    const { authority, peers, invite } = await secureFiles(t, ['alpha', 'bravo'])
+    const { line } = authority.invite('bravo', { until: Date.now() + DAY })
+    const bravo = await startNode(t, { name: 'bravo', peers, invite: line, log: new LogLines() })
+    wallClock(t)(2 * DAY)
+    t.deepEqual(await new ReadinessCheck(bravo).whyNotReady(0), [])
+    const alpha = await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })
+    await until(() => bravo.peers()[0].link === 'refused', 'it is refused')
+    t.regex(String(await new ReadinessCheck(bravo).whyNotReady(0)), /refused by alpha: expired/)
+    t.deepEqual(await new ReadinessCheck(alpha).whyNotReady(0), [])
+  },
+)
 
-test('the metrics include the default registry of @prometheus-io/client, without what is broken', async (t) => {
+test('the metrics include the default registry of @prometheus-io/client, even if one collector fails', async (t) => {
   const folder = join(temporaryFolder(t), '@prometheus-io', 'client')
   const require = createRequire(import.meta.url)
   mkdirSync(folder, { recursive: true })

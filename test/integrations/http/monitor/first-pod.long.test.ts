@@ -10,7 +10,7 @@ import { startNode, until } from '../../../support/mesh.ts'
 dns.lookup = async () => ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }))
 syncBuiltinESMExports()
 
-test('a pod whose seed leads to itself is the first only when no other node runs there', async (t) => {
+test('a pod whose seed name resolves to itself is not ready while an unreached node runs at that name', async (t) => {
   for (const isOtherRunning of [false, true]) {
     const other = await startNode(t, { name: 'old', network: 'other', bind: '127.0.0.2:0', seeds: [] })
     const port = other.address.split(':').at(-1)

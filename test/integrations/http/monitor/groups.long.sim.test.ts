@@ -19,7 +19,7 @@ async function measure(sim, name: string): Promise<string> {
 
 const labelsOf = ({ findings }: Mesh): string[] => findings.map(({ label }) => label)
 
-test('a group with only keepers is a problem until a member has handled its backlog', async (t) => {
+test('MeshView reports a group with keepers but no workers, until a worker handles the backlog', async (t) => {
   const { sim, join, publish } = await scene(t, ['keeper', 'a'])
   t.false('groups' in (await look(sim)))
   sim.node('keeper').keepFor('orders/+', { group: 'mail' })
@@ -43,7 +43,7 @@ test('a group with only keepers is a problem until a member has handled its back
   t.notRegex(await measure(sim, 'a'), /^group/m, 'only the leader has the series')
 })
 
-test('the view has the rate of a group, from the difference between two views', async (t) => {
+test("MeshView computes a group's message rate from the difference between two snapshots", async (t) => {
   const { sim, join, publish } = await scene(t, ['a'])
   await join('a')
   const view = new MeshView(sim.node('shop'))
@@ -58,7 +58,7 @@ test('the view has the rate of a group, from the difference between two views', 
   t.is(await rateAt(100_000), undefined, 'after a pause, it begins again')
 })
 
-test('the view names a member that fails, and a group that is behind', async (t) => {
+test("MeshView reports a group's failing worker, and that the group is slow", async (t) => {
   const { sim, join, publish } = await scene(t, ['a', 'b'])
   await join('a', { ms: 1000 })
   await join('b', { handle: () => Promise.reject(new Error('no')) })
@@ -69,7 +69,7 @@ test('the view names a member that fails, and a group that is behind', async (t)
   t.is(mesh.findings[0]?.text, 'The group "mail" on "orders/+" fails at b')
 })
 
-test('the view has a row for each leader of a group that is split', async (t) => {
+test('MeshView lists both leaders of a partitioned group, and reports "two leaders" once', async (t) => {
   const { sim, join } = await scene(t, ['a', 'b'])
   await join('a')
   await join('b')
@@ -80,7 +80,7 @@ test('the view has a row for each leader of a group that is split', async (t) =>
   t.is(labelsOf(mesh).filter((label) => label === 'two leaders').length, 1)
 })
 
-test('a long handler is no problem, but a backlog without slots or members is', (t) => {
+test('groupProblems reports a backlog without slots or workers, but not a long-running handler', (t) => {
   const worker = { name: 'a', slots: 1, running: 0, isAvoided: false }
   const causesOf = (parts: Partial<Group>): string[] => {
     const counts = { waiting: 0, running: 0, oldestMs: 9000, handled: 0, failed: 0 }
@@ -93,7 +93,7 @@ test('a long handler is no problem, but a backlog without slots or members is', 
   t.deepEqual(causesOf({}), [])
 })
 
-test('a holder whose window is full is not stuck, but a plain subscriber beside it is', async (t) => {
+test('a keeper with a full flow control window is not reported as stuck, but a blocked subscriber is', async (t) => {
   const { sim } = await scene(t, ['keeper'])
   const keeper = sim.node('keeper')
   keeper.keepFor('orders/+', { group: 'mail' })

@@ -20,7 +20,7 @@ async function scene(t, options = {}) {
   return { sim, node, look, measure }
 }
 
-test('due jobs without a runner and a worker are findings, unless their verb is paused', async (t) => {
+test('MeshView reports due jobs that have no runner and no worker, unless their verb is paused', async (t) => {
   const { sim, node, look, measure } = await scene(t)
   t.false('jobs' in (await look()))
   t.deepEqual(await measure(), [])
@@ -36,7 +36,7 @@ test('due jobs without a runner and a worker are findings, unless their verb is 
   t.like(await look(), { findingCount: 0, jobs: { verbs: [{ isPaused: true, due: 1 }] } })
 })
 
-test('the view has the rate, the schedules and the failed jobs, but no bodies or results', async (t) => {
+test('MeshView shows the job rate, schedules and failed jobs, but no bodies or results', async (t) => {
   const { sim, node, look, measure } = await scene(t, { jobs: ['hub'] })
   const add = (body, options = {}) => sim.settle(node.jobs.add('mail', `secret ${body}`, options))
   node.handle('mail', (body, { signal }) => {
@@ -69,7 +69,7 @@ test('the view has the rate, the schedules and the failed jobs, but no bodies or
   t.regex((await measure()).join(), /running\S+ 1,failed\S+ 3,done_total\S+ 10$/)
 })
 
-test('a scrape gets the previous reading while a slow one goes on, and the next has its result', async (t) => {
+test('a scrape returns the previous job metrics while a slow refresh runs, and the next gets the new ones', async (t) => {
   const { sim, node, measure } = await scene(t)
   await sim.settle(node.jobs.add('mail'))
   t.regex((await measure()).join(), /^incomplete 0,due{verb="mail"} 1,/)

@@ -16,7 +16,7 @@ async function startLone(t, options = {}) {
   return { node, look, measure: createMetrics(node) }
 }
 
-test('the view and the metrics have the store and its locks', async (t) => {
+test('MeshView and the metrics show the store and the locks that are held', async (t) => {
   const { node, look, measure } = await startLone(t, { store: { dir: await makeFolder(t) } })
   await node.store.lock('night', async ({ token }) => {
     const { store, findings } = await look()
@@ -26,7 +26,7 @@ test('the view and the metrics have the store and its locks', async (t) => {
   })
 })
 
-test('a store that cannot be used is the headline, with its cure', async (t) => {
+test('an unusable store is the first finding of MeshView, with a remedy', async (t) => {
   const wrong = { store: { dir: await makeFolder(t) }, storeId: '0123456789abcdef' }
   const { node, look, measure } = await startLone(t, wrong)
   const isOpened = () => node.status().events.some(({ text }) => text.includes(wrong.storeId))
@@ -37,7 +37,7 @@ test('a store that cannot be used is the headline, with its cure', async (t) => 
   t.regex(await measure(), /^zmqnet_store_usable 0$/m)
 })
 
-test('a serving member that has left is no finding while another one serves', async (t) => {
+test('MeshView reports no problem when a member that served the store has left and another serves it', async (t) => {
   const store = { dir: await makeFolder(t) }
   // A member that has left is remembered only when it is in the list.
   const address = `127.0.0.1:${(await freePorts(1))[0]}`
@@ -54,7 +54,7 @@ test('a serving member that has left is no finding while another one serves', as
   t.regex(await measure(), /^zmqnet_store_server_problems 0$/m)
 })
 
-test('a mesh without a store has nothing of it in the view and the metrics', async (t) => {
+test('without a store, MeshView and the metrics contain no store or lock entries', async (t) => {
   const { look, measure } = await startLone(t)
   t.false('store' in (await look()))
   t.notRegex(await measure(), /zmqnet_(store|locks)/)

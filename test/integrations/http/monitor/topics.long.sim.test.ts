@@ -23,7 +23,7 @@ async function scene(t) {
   return { sim, web, hall: sim.node('hall'), look, measure }
 }
 
-test('the view and the metrics count devices, and a loss is a finding for a minute', async (t) => {
+test('MeshView and the metrics count MQTT devices, and MeshView reports only recent drops and gaps', async (t) => {
   const { hall, look, measure } = await scene(t)
   const metrics = createMetrics(hall)
   t.deepEqual([(await look(0)).endpoints, await measure(metrics)], [[], []])
@@ -41,7 +41,7 @@ test('the view and the metrics count devices, and a loss is a finding for a minu
   ])
 })
 
-test('the metrics have stuck subscriptions, and gaps that outlast their subscription', async (t) => {
+test('the metrics show stuck subscriptions, and keep gap counters after a subscription ends', async (t) => {
   const { sim, web, hall, measure } = await scene(t)
   const [early, stop] = [createMetrics(hall), new AbortController()]
   void hall.subscribe('news', () => new Promise(() => {}))

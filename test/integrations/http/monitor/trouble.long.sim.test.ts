@@ -33,7 +33,7 @@ const fail = () => {
   throw new Error('disk full')
 }
 
-test('the view names a verb whose calls all fail at the first look, and forgets it when they work', async (t) => {
+test('the first MeshView snapshot reports a verb whose calls all fail, and a success clears the finding', async (t) => {
   let isBroken = true
   const { sim, calls } = await scene(t, () => (isBroken ? fail() : 1))
   void calls(4)
@@ -50,7 +50,7 @@ test('the view names a verb whose calls all fail at the first look, and forgets 
   t.deepEqual(textsOf(await look(sim)), [])
 })
 
-test('the view names a broken worker and who avoids it, and has the durations', async (t) => {
+test('MeshView names a failing worker and the callers that avoid it, and shows the median duration', async (t) => {
   const { sim, call } = await scene(t, (_, { name, work }) => (name === 'worker-2' ? fail() : work(100)))
   for (let count = 0; count < 200; count += 1) {
     void call(count)
@@ -61,7 +61,7 @@ test('the view names a broken worker and who avoids it, and has the durations', 
   t.true(Math.abs(Number(mesh.verbs[0]?.p50Ms) - 100) < 15)
 })
 
-test('the view has waiting calls, slots in use, and failures that only callers see', async (t) => {
+test('MeshView shows waiting calls, slots in use, and error codes that only callers see', async (t) => {
   const { sim, web, call, calls } = await scene(t, (_, { work }) => work(20_000), { concurrency: 2 })
   void calls(10, () => ({ deadline: 60_000 }))
   await sim.run(100)
@@ -76,7 +76,7 @@ test('the view has waiting calls, slots in use, and failures that only callers s
   t.regex(textsOf(mesh).join(), /Calls of "job" wait for a slot: 6/)
 })
 
-test('unknown verbs neither inflate the figures nor push out real ones', async (t) => {
+test('calls of many unknown verbs neither inflate the statistics nor displace real verbs', async (t) => {
   const { sim, web, call } = await scene(t, () => 1)
   for (let count = 0; count < 400; count += 1) void web.call(`no-${count}`, 1, { to: 'idle' }).catch(() => {})
   await sim.run(500)
@@ -90,7 +90,7 @@ test('unknown verbs neither inflate the figures nor push out real ones', async (
   t.deepEqual(hostOf(web).meter.figures().called, [])
 })
 
-test('the view has slow subscriptions, gaps, and where tasks run', async (t) => {
+test('MeshView shows slow subscriptions, gaps, and the nodes on which tasks run', async (t) => {
   const { sim, web } = await scene(t, () => 1)
   const worker = sim.node('worker-1')
   void worker.subscribe('news', () => sim.sleep(SLOW_HANDLER_MS, 'worker-1'))
@@ -117,7 +117,7 @@ test('the view has slow subscriptions, gaps, and where tasks run', async (t) => 
   )
 })
 
-test('a tally keeps each duration within 7 %, and its figures survive their shape', (t) => {
+test('a duration in VerbStatsWindow is accurate to 7% after NodeStats encodes and decodes it', (t) => {
   for (let ms = 0; ms < 10_000_000; ms = Math.ceil(ms * 1.03 + 1)) {
     const tally = new VerbStatsWindow(0)
     tally.took(ms)
@@ -127,12 +127,12 @@ test('a tally keeps each duration within 7 %, and its figures survive their shap
   }
 })
 
-test('names with a number or a hash form a group on the page', (t) => {
+test('groupOf replaces a trailing number or hash in a member name with *', (t) => {
   const names = ['worker-12', 'worker7', 'web-7d9f8b-x2x4z', 'eu.db.1', 'alpha']
   t.deepEqual(names.map(groupOf), ['worker-*', 'worker*', 'web-*', 'eu.db.*', 'alpha'])
 })
 
-test('members with the same problem share one finding of the view', async (t) => {
+test('MeshView merges the same problem on several members into one finding', async (t) => {
   const { sim, web } = await scene(t, () => 1)
   for (const name of ['worker-1', 'worker-2', 'idle'])
     void sim.node(name).subscribe('news', () => new Promise(() => {}))
@@ -142,7 +142,7 @@ test('members with the same problem share one finding of the view', async (t) =>
   t.deepEqual(textsOf(await look(sim)), ['idle is stuck on "news", and also worker-1, worker-2'])
 })
 
-test('a crashed member has the reason "refused", and the view says that it has ended', async (t) => {
+test('a crashed member is dead with the reason "refused", and MeshView marks it with hasEnded', async (t) => {
   const { sim } = await scene(t, () => 1)
   sim.crash('worker-1')
   await sim.run(10_000)
@@ -158,7 +158,7 @@ test('a crashed member has the reason "refused", and the view says that it has e
   )
 })
 
-test('a crashed node of the peers file is a red finding until it is back; one that left is none', async (t) => {
+test('MeshView reports a crashed member of the peers file until it restarts, but not one that left', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['idle', 'bravo', 'charlie'] })
   await sim.run(1000)
   sim.crash('bravo')
@@ -173,7 +173,7 @@ test('a crashed node of the peers file is a red finding until it is back; one th
   t.deepEqual(textsOf(await look(sim)), [])
 })
 
-test('a crashed member that no peers file lists is no finding', async (t) => {
+test('MeshView reports no finding for a crashed member that is not in a peers file', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['idle', 'worker'], seeds: ['idle'] })
   await sim.run(3000)
   sim.crash('worker')

@@ -28,7 +28,7 @@ async function listen(t: ExecutionContext, port: number, listener: RequestListen
   return server
 }
 
-test('messages wait for a web server that is down, and a failed one is logged once', async (t) => {
+test('group messages wait while the web server is down, and a 500 emits handler:failed once', async (t) => {
   const [{ alpha }, [port]] = await Promise.all([startMesh(t, ['alpha']), freePorts(1)])
   const [offers, got, failed] = [[] as boolean[], [] as string[], [] as string[]]
   alpha.on('handler:failed', ({ error }) => failed.push(String(error)))
@@ -53,7 +53,7 @@ test('messages wait for a web server that is down, and a failed one is logged on
   t.regex(failed.join('\n'), /^.*answered 500$/)
 })
 
-test('a message that the drain cancels runs at another member with the same id', async (t) => {
+test('a group message canceled by close() is redelivered to another worker with the same zmqnet-id', async (t) => {
   const [{ alpha, bravo }, [port]] = await Promise.all([startMesh(t, ['alpha', 'bravo']), freePorts(1)])
   const ids: unknown[] = []
   const hungUp = signal()
@@ -92,7 +92,7 @@ test('a message returns to the group while its command cannot start', async (t) 
   await alpha.close()
 })
 
-test('prefetch of a worker reaches the group', async (t) => {
+test('handleCommand passes prefetch on to the group, which rejects a value above 1024', async (t) => {
   const { alpha } = await startMesh(t, ['alpha'])
   await t.throwsAsync(handleCommand(alpha, { ...SOURCE, prefetch: 1025 }, [process.execPath]), {
     message: /"prefetch" must be a whole number from 0 to 1024; found 1025/,

@@ -7,7 +7,7 @@ import { certificateIn } from '../../../support/mosquitto.ts'
 import { skipsWithout } from '../../../support/skip.ts'
 import { device, oneEndpoint } from '../endpoint-scene.ts'
 
-test('a renewed certificate is used without a restart, and half of a renewal changes nothing', async (t) => {
+test('the endpoint reloads a renewed certificate, and keeps the old one while the key does not match', async (t) => {
   if (skipsWithout(t, 'openssl')) return
   const folder = temporaryFolder(t)
   const [{ cert, key }, renewed] = [certificateIn(folder), certificateIn(folder, 'renewed')]

@@ -29,7 +29,7 @@ function filesOf(t: ExecutionContext, passwords: string[], acl?: string[]) {
   return { path, run: () => importMqttUsers(path, files), read: () => JSON.parse(readFileSync(path, 'utf8')) }
 }
 
-test('imported users keep their passwords, and the file has version 2 only while it needs it', async (t) => {
+test("importMqttUsers keeps mosquitto's password hashes, and the file is version 2 only while needed", async (t) => {
   const { path, run, read } = filesOf(t, PASSWORDS)
   await addMqttUser(path, { name: 'own', password: 'x' })
   t.is(read().version, 1)
@@ -59,7 +59,7 @@ test('imported users keep their passwords, and the file has version 2 only while
   t.regex((await run()).omitted[0].text, /"panel": the users file has it with another password/)
 })
 
-test('the import widens no right, and lists each line that it leaves out', async (t) => {
+test('importMqttUsers never widens a permission, and lists each line that it omits', async (t) => {
   const others = ['plain:S3cr3t', 'new:$argon2id$v=19$S3cr3t', `two:${SHA}`, `two:${PBKDF2}`, `a+:${SHA}`]
   const { run, read } = filesOf(
     t,
@@ -80,7 +80,7 @@ test('the import widens no right, and lists each line that it leaves out', async
   t.notRegex(JSON.stringify(omitted), /S3cr3t/)
 })
 
-test('a line that is not understood stops the import, and nothing is written', async (t) => {
+test('importMqttUsers fails with CONFIG on an unparsable line, and writes nothing', async (t) => {
   for (const [passwords, acl, message] of [
     ...['usr panel', 'user', 'topic Deny a', 'topic deny\ta', 'topic deny a#', 'topic'].map((line) => [
       PASSWORDS,
@@ -97,7 +97,7 @@ test('a line that is not understood stops the import, and nothing is written', a
   }
 })
 
-test('placeholders are text in version 1, and a name with +, # or / fills none', async (t) => {
+test('%u and %c are literal in a version 1 users file, and never expand to a name with +, # or /', async (t) => {
   const { path, run, read } = filesOf(t, PASSWORDS)
   await addMqttUser(path, { name: 'old', password: 'x', publish: ['caf%c3'] })
   t.deepEqual(new UserDirectory(path).get('old', 'id').publish, ['caf%c3'])
@@ -111,7 +111,7 @@ test('placeholders are text in version 1, and a name with +, # or / fills none',
   for (const id of ['+', '#', 'a/b', '']) t.deepEqual(users.get('a/b', id).publish, [])
 })
 
-test('with an imported ACL file, a device reads what it reads at mosquitto', async (t) => {
+test('with an imported ACL file, a device receives the same topics as from mosquitto', async (t) => {
   if (skipsWithoutMosquitto(t)) return
   const acl = [
     ...['topic open', 'user lamp', 'topic read a/+', 'topic write b', 'topic read c d', 'topic deny e'],
@@ -134,7 +134,7 @@ test('with an imported ACL file, a device reads what it reads at mosquitto', asy
   }
 })
 
-test('a denial of topics that begin with $ takes no right away', async (t) => {
+test('importing a deny rule for $SYS topics removes no permission', async (t) => {
   const acl = ['user lamp', 'topic #', 'topic deny $SYS/#', 'pattern deny $SYS/%c']
   const { run, read } = filesOf(t, PASSWORDS, acl)
   t.deepEqual((await run()).omitted, [])

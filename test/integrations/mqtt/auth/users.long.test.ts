@@ -23,7 +23,7 @@ async function usersFile(t: ExecutionContext): Promise<string> {
   return path
 }
 
-test('Q6: only the right password lets a device in, and the log has the reason but no password', async (t) => {
+test('Q6: a device connects only with the right password, and refusals are reported without the password', async (t) => {
   const alpha = await oneEndpoint(t, { users: await usersFile(t) })
   await device(t, alpha, LAMP)
   await t.throwsAsync(device(t, alpha), { message: /Not authorized/ })
@@ -39,7 +39,7 @@ test('Q6: only the right password lets a device in, and the log has the reason b
   ])
 })
 
-test('Q6: the filters of a user limit its messages, its subscriptions and its will', async (t) => {
+test("Q6: a user's permission filters restrict its publishes, its subscriptions and its will", async (t) => {
   const alpha = await oneEndpoint(t, { users: readFileSync(await usersFile(t), 'utf8') })
   const { got } = await subscriber(t, alpha, PANEL)
   await t.throwsAsync(device(t, alpha, { ...LAMP, ...willOf('lamp') }), { message: /Not authorized/ })
@@ -65,7 +65,7 @@ test('Q4: one user cannot take the client id or the session of another', async (
   }
 })
 
-test('changes of the users file apply at once, and a broken file keeps the former users', async (t) => {
+test('edits of the users file apply without a restart, and an invalid file keeps the previous users', async (t) => {
   const users = await usersFile(t)
   const alpha = await oneEndpoint(t, { users })
   const [lamp, panel] = [await device(t, alpha, LAMP), await subscriber(t, alpha, PANEL)]
@@ -83,7 +83,7 @@ test('changes of the users file apply at once, and a broken file keeps the forme
   await alpha.reason(/may not subscribe to "#"/)
 })
 
-test('a subscription that is wider than the rights gets only what they allow, also when they shrink', async (t) => {
+test("a subscription wider than the user's permissions gets only allowed topics, even after they shrink", async (t) => {
   const users = await usersFile(t)
   const allow = (subscribe: string[]) =>
     writeFileSync(users, JSON.stringify({ version: 2, users: [{ name: 'lamp', hash, subscribe }] }))
@@ -111,7 +111,7 @@ test('a subscription that is wider than the rights gets only what they allow, al
   t.is(back.hex, `20020100${kept.join('')}`)
 })
 
-test('only what its user may read waits for a device that is away', async (t) => {
+test("an offline device's queue holds only messages that its user may read", async (t) => {
   const alpha = await oneEndpoint(t, { users: await usersFile(t) })
   const id = { clientId: 'away', clean: false }
   await (await subscriber(t, alpha, { ...LAMP, ...id })).client.endAsync()
@@ -122,7 +122,7 @@ test('only what its user may read waits for a device that is away', async (t) =>
   t.false(raw.hex.includes(Buffer.from('hidden').toString('hex')))
 })
 
-test('adding a user keeps the comments and its former filters, and only the owner can read the file', async (t) => {
+test("addMqttUser keeps the file's comments and the user's other filters, and sets mode 0600", async (t) => {
   const path = await usersFile(t)
   const text = `\ufeff// The hall.\r\n${readFileSync(path, 'utf8')}`
   writeFileSync(path, Buffer.from(text, 'utf16le'))
@@ -138,7 +138,7 @@ test('adding a user keeps the comments and its former filters, and only the owne
   t.false(existsSync(`${path}.new`))
 })
 
-test('removing users leaves a right file, in any layout and order', async (t) => {
+test('removeMqttUser leaves a valid file, for any layout and order of removal', async (t) => {
   const path = join(temporaryFolder(t), 'users.json')
   const users = ['a', 'b', 'c'].map((name) => ({ name, hash: NO_HASH }))
   const listed = users.map((user) => `${JSON.stringify(user)}, // A note.\n`).join('')
@@ -154,7 +154,7 @@ test('removing users leaves a right file, in any layout and order', async (t) =>
     }
 })
 
-test('a users file is refused with all its faults and their paths', (t) => {
+test('checkUsers reports all errors of a users file at once, each with its path', (t) => {
   const users = [
     { name: 'a', hash: NO_HASH, pubish: [] },
     { name: 'a', hash: 'secret', subscribe: ['a/#/b'] },
@@ -169,7 +169,7 @@ test('a users file is refused with all its faults and their paths', (t) => {
     t.throws(() => checkUsers({ version: 1, users: list }, 'the file'), { code: 'CONFIG' })
 })
 
-test('many wrong passwords from one address do not hold up another address', async (t) => {
+test('PasswordVerifier does not let a flood of wrong passwords from one address starve another', async (t) => {
   const [passwords, hash] = [new PasswordVerifier(), await hashPassword('right')]
   let isOver = false
   let refused = 0

@@ -10,32 +10,35 @@ import { brokerTest, count, deviceAt, has, heardBy, lone, reportsOf, valuesAt, v
 
 const retain = { retain: true }
 
-brokerTest('Q7 messages cross once in both directions, also with filters that overlap', async (t) => {
-  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
-  const values = []
-  await node.subscribe('a/bytes', (value) => values.push(value))
-  await bridgeMqtt(node, broker.url, { topics: ['a/#', '+/x', 'a/x', 'a/#'] })
-  const [heard, lines] = await Promise.all([heardBy(node), mosquittoListener(t, broker.port, ['-t', '#'])])
-  for (const value of ['grün', Buffer.from('raw'), { on: true }, 21.5, null, undefined])
-    await node.publish('a/x', value)
-  await has(lines, 'a/x ')
-  await node.publish('other', 'no')
-  await node.publish('a/end', 1)
-  await has(lines, 'a/end 1')
-  await node.publish('b/x', 2)
-  await has(lines, 'b/x 2')
-  const payloads = ['grün', 'raw', '{"on":true}', '21.5', 'null', '']
-  t.deepEqual(lines, [...payloads.map((payload) => `a/x ${payload}`), 'a/end 1', 'b/x 2'])
+brokerTest(
+  'Q7 a bridge forwards each message once in both directions, even with overlapping filters',
+  async (t) => {
+    const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+    const values = []
+    await node.subscribe('a/bytes', (value) => values.push(value))
+    await bridgeMqtt(node, broker.url, { topics: ['a/#', '+/x', 'a/x', 'a/#'] })
+    const [heard, lines] = await Promise.all([heardBy(node), mosquittoListener(t, broker.port, ['-t', '#'])])
+    for (const value of ['grün', Buffer.from('raw'), { on: true }, 21.5, null, undefined])
+      await node.publish('a/x', value)
+    await has(lines, 'a/x ')
+    await node.publish('other', 'no')
+    await node.publish('a/end', 1)
+    await has(lines, 'a/end 1')
+    await node.publish('b/x', 2)
+    await has(lines, 'b/x 2')
+    const payloads = ['grün', 'raw', '{"on":true}', '21.5', 'null', '']
+    t.deepEqual(lines, [...payloads.map((payload) => `a/x ${payload}`), 'a/end 1', 'b/x 2'])
 
-  for (const topic of ['a/x', 'b/x', 'other'])
-    await mosquittoPub(broker.port, ['-t', topic, '-m', 'ON', '-q', '1'])
-  await mosquittoPub(broker.port, ['-t', 'a/bytes', '-s'], Buffer.from([255, 0]))
-  await until(() => heard.length >= 3, 'the bytes')
-  t.deepEqual(heard.slice(0, -1), ['a/x ON', 'b/x ON'])
-  t.deepEqual(values, [Buffer.from([255, 0])])
-})
+    for (const topic of ['a/x', 'b/x', 'other'])
+      await mosquittoPub(broker.port, ['-t', topic, '-m', 'ON', '-q', '1'])
+    await mosquittoPub(broker.port, ['-t', 'a/bytes', '-s'], Buffer.from([255, 0]))
+    await until(() => heard.length >= 3, 'the bytes')
+    t.deepEqual(heard.slice(0, -1), ['a/x ON', 'b/x ON'])
+    t.deepEqual(values, [Buffer.from([255, 0])])
+  },
+)
 
-brokerTest('Q7 two bridges never loop', async (t) => {
+brokerTest('Q7 two bridges between the same mesh and broker do not forward messages in a loop', async (t) => {
   const [broker, { alpha, bravo }] = await Promise.all([Mosquitto.start(t), startMesh(t, ['alpha', 'bravo'])])
   for (const node of [alpha, bravo]) reportsOf(node)
   await Promise.all([
@@ -58,7 +61,7 @@ brokerTest('Q7 two bridges never loop', async (t) => {
 })
 
 brokerTest(
-  'Q7 two meshes with the same names share a broker, and get the messages of each other',
+  "Q7 two meshes with identical node names can share a broker, and receive each other's messages",
   async (t) => {
     const [broker, one, two] = await Promise.all([Mosquitto.start(t), lone(t), lone(t)])
     const reports = [reportsOf(one), reportsOf(two)]
@@ -98,31 +101,37 @@ async function settled(t, node, broker) {
   }
 }
 
-brokerTest('Q7 retained values from before the start cross, and so do changes and clearings', async (t) => {
-  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
-  const device = await deviceAt(t, broker)
-  const names = ['mesh', 'broker', 'both', 'race']
-  for (const name of ['mesh', 'both']) await node.publish(`v/${name}`, 'm1', retain)
-  for (const name of ['broker', 'both']) await device.say(`v/${name}`, 'b1', true)
-  await bridgeMqtt(node, broker.url, { topics: '#' })
-  const both = async () => {
-    await settled(t, node, broker)
-    const values = await valuesAt(t, broker)
-    t.deepEqual(await valuesIn(node, names), values)
-    return values
-  }
-  t.deepEqual(await both(), ['v/both b1', 'v/broker b1', 'v/mesh m1'])
-  await Promise.all([node.publish('v/broker', undefined, retain), device.say('v/mesh', '', true)])
-  await node.publish('v/both', 'm2', retain)
-  t.deepEqual(await both(), ['v/both m2'])
-  for (let round = 0; round < 10; round += 1) {
-    await Promise.all([device.say('v/race', `b${round}`, true), node.publish('v/race', `m${round}`, retain)])
-    await both()
-  }
-})
+brokerTest(
+  'Q7 a bridge syncs existing retained values at its start, and then their updates and deletions',
+  async (t) => {
+    const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+    const device = await deviceAt(t, broker)
+    const names = ['mesh', 'broker', 'both', 'race']
+    for (const name of ['mesh', 'both']) await node.publish(`v/${name}`, 'm1', retain)
+    for (const name of ['broker', 'both']) await device.say(`v/${name}`, 'b1', true)
+    await bridgeMqtt(node, broker.url, { topics: '#' })
+    const both = async () => {
+      await settled(t, node, broker)
+      const values = await valuesAt(t, broker)
+      t.deepEqual(await valuesIn(node, names), values)
+      return values
+    }
+    t.deepEqual(await both(), ['v/both b1', 'v/broker b1', 'v/mesh m1'])
+    await Promise.all([node.publish('v/broker', undefined, retain), device.say('v/mesh', '', true)])
+    await node.publish('v/both', 'm2', retain)
+    t.deepEqual(await both(), ['v/both m2'])
+    for (let round = 0; round < 10; round += 1) {
+      await Promise.all([
+        device.say('v/race', `b${round}`, true),
+        node.publish('v/race', `m${round}`, retain),
+      ])
+      await both()
+    }
+  },
+)
 
 brokerTest(
-  'Q7 what changes while the bridge is cut off crosses afterwards, and the newer value wins',
+  'Q7 after a reconnect, a bridge syncs what changed meanwhile, and the newer retained value wins',
   async (t) => {
     const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
     const [proxy, device, reports] = [
@@ -154,20 +163,23 @@ brokerTest(
   },
 )
 
-brokerTest('Q7 a value that the mesh has cleared while no bridge ran does not come back', async (t) => {
-  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
-  const device = await deviceAt(t, broker)
-  const first = await bridgeMqtt(node, broker.url, { topics: '#' })
-  await node.publish('v/lamp', 'on', { retain: true })
-  await has(device.lines, 'v/lamp on')
-  await first.close()
-  await node.publish('v/lamp', undefined, { retain: true })
-  await bridgeMqtt(node, broker.url, { topics: '#' })
-  await has(device.lines, 'v/lamp ')
-  t.deepEqual([await valuesAt(t, broker), await valuesIn(node, ['lamp'])], [[], []])
-})
+brokerTest(
+  'Q7 a retained value that the mesh cleared while no bridge ran is not restored from the broker',
+  async (t) => {
+    const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+    const device = await deviceAt(t, broker)
+    const first = await bridgeMqtt(node, broker.url, { topics: '#' })
+    await node.publish('v/lamp', 'on', { retain: true })
+    await has(device.lines, 'v/lamp on')
+    await first.close()
+    await node.publish('v/lamp', undefined, { retain: true })
+    await bridgeMqtt(node, broker.url, { topics: '#' })
+    await has(device.lines, 'v/lamp ')
+    t.deepEqual([await valuesAt(t, broker), await valuesIn(node, ['lamp'])], [[], []])
+  },
+)
 
-brokerTest('Q7 a broker and a mesh that have lost their memory get the values back', async (t) => {
+brokerTest('Q7 a bridge restores the retained values to a broker or mesh that restarted empty', async (t) => {
   const [broker, node, later] = await Promise.all([Mosquitto.start(t), lone(t), lone(t)])
   const reports = reportsOf(node)
   await (await deviceAt(t, broker)).say('v/broker', 'b', true)
@@ -185,7 +197,7 @@ brokerTest('Q7 a broker and a mesh that have lost their memory get the values ba
   t.deepEqual(await valuesIn(later, ['broker', 'mesh']), ['v/broker b', 'v/mesh m'])
 })
 
-brokerTest('Q7 a node that closes delivers its last messages and its will', async (t) => {
+brokerTest('Q7 a closing node forwards its last messages and its will to the broker', async (t) => {
   const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
   const [device, reports] = [await deviceAt(t, broker), reportsOf(node)]
   await bridgeMqtt(node, broker.url, { topics: '#' })
@@ -198,63 +210,72 @@ brokerTest('Q7 a node that closes delivers its last messages and its will', asyn
   await until(() => /Client zmqnet\w+ disconnected\./.test(broker.log), 'the goodbye')
 })
 
-brokerTest('Q7 a broker that comes back with an older file does not set the mesh back', async (t) => {
-  const [broker, node] = await Promise.all([Mosquitto.start(t, { lines: ['persistence true'] }), lone(t)])
-  const [proxy, reports] = [await TcpProxy.start(t, broker.port), reportsOf(node)]
-  await bridgeMqtt(node, `mqtt://${proxy.address}`, { topics: '#' })
-  const say = async (values) => {
-    const device = await deviceAt(t, broker)
-    for (const [name, value] of Object.entries(values)) await device.say(`v/${name}`, value, true)
-  }
-  await say({ door: 'closed', gone: 'old', fresh: 'old' })
-  await settled(t, node, broker)
-  await broker.kill('SIGTERM')
-  await broker.restart()
-  await has(reports, 'connected', 2)
-  await say({ door: 'open', gone: '', fresh: 'lost', sensor: 'new' })
-  await settled(t, node, broker)
-  proxy.cut()
-  await broker.kill()
-  await broker.restart()
-  await say({ fresh: 'newest' })
-  proxy.mend()
-  await has(reports, 'connected', 3)
-  await settled(t, node, broker)
-  const values = ['v/door open', 'v/fresh newest', 'v/sensor new']
-  t.deepEqual(await valuesIn(node, ['door', 'gone', 'fresh', 'sensor']), values)
-  t.deepEqual(await valuesAt(t, broker), values)
-})
+brokerTest(
+  'Q7 a broker that restarts from an older persistence file does not roll back retained values',
+  async (t) => {
+    const [broker, node] = await Promise.all([Mosquitto.start(t, { lines: ['persistence true'] }), lone(t)])
+    const [proxy, reports] = [await TcpProxy.start(t, broker.port), reportsOf(node)]
+    await bridgeMqtt(node, `mqtt://${proxy.address}`, { topics: '#' })
+    const say = async (values) => {
+      const device = await deviceAt(t, broker)
+      for (const [name, value] of Object.entries(values)) await device.say(`v/${name}`, value, true)
+    }
+    await say({ door: 'closed', gone: 'old', fresh: 'old' })
+    await settled(t, node, broker)
+    await broker.kill('SIGTERM')
+    await broker.restart()
+    await has(reports, 'connected', 2)
+    await say({ door: 'open', gone: '', fresh: 'lost', sensor: 'new' })
+    await settled(t, node, broker)
+    proxy.cut()
+    await broker.kill()
+    await broker.restart()
+    await say({ fresh: 'newest' })
+    proxy.mend()
+    await has(reports, 'connected', 3)
+    await settled(t, node, broker)
+    const values = ['v/door open', 'v/fresh newest', 'v/sensor new']
+    t.deepEqual(await valuesIn(node, ['door', 'gone', 'fresh', 'sensor']), values)
+    t.deepEqual(await valuesAt(t, broker), values)
+  },
+)
 
-brokerTest('Q7 the broker gets the expiry of a value, and no value that has expired', async (t) => {
-  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
-  const { client, lines } = await deviceAt(t, broker)
-  const seconds = []
-  client.on('message', (_topic, _payload, { properties }) => seconds.push(properties.messageExpiryInterval))
-  await node.publish('v/old', 1, { retain: true, headers: { 'mqtt-expiry': '0.0001' } })
-  await node.publish('v/new', 2, { retain: true, headers: { 'mqtt-expiry': '600' } })
-  await bridgeMqtt(node, broker.url, { topics: ['v/#'] })
-  await has(lines, 'v/new 2')
-  t.deepEqual(lines, ['v/new 2'])
-  t.true(seconds[0] > 500 && seconds[0] <= 600)
-})
+brokerTest(
+  "Q7 a bridge passes a retained value's expiry to the broker, and skips expired values",
+  async (t) => {
+    const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+    const { client, lines } = await deviceAt(t, broker)
+    const seconds = []
+    client.on('message', (_topic, _payload, { properties }) => seconds.push(properties.messageExpiryInterval))
+    await node.publish('v/old', 1, { retain: true, headers: { 'mqtt-expiry': '0.0001' } })
+    await node.publish('v/new', 2, { retain: true, headers: { 'mqtt-expiry': '600' } })
+    await bridgeMqtt(node, broker.url, { topics: ['v/#'] })
+    await has(lines, 'v/new 2')
+    t.deepEqual(lines, ['v/new 2'])
+    t.true(seconds[0] > 500 && seconds[0] <= 600)
+  },
+)
 
-brokerTest('Q7 the mesh gets the expiry of messages and values, also one that was renewed', async (t) => {
-  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
-  const { client } = await deviceAt(t, broker)
-  const say = (topic, messageExpiryInterval, retain = true) =>
-    client.publishAsync(topic, 'on', { qos: 1, retain, properties: { messageExpiryInterval } })
-  const hours = []
-  await node.subscribe('v/#', (_value, { topic, headers }) =>
-    hours.push(`${topic} ${Math.round(Number(headers['mqtt-expiry']) / 3600)}`),
-  )
-  await Promise.all([say('v/renewed', 3600), say('v/same', 3600)])
-  const first = await bridgeMqtt(node, broker.url, { topics: '#' })
-  await say('v/message', 7200, false)
-  await settled(t, node, broker)
-  await first.close()
-  t.deepEqual(hours.splice(0).sort(), ['v/message 2', 'v/renewed 1', 'v/same 1'])
-  await say('v/renewed', 3 * 3600)
-  await bridgeMqtt(node, broker.url, { topics: '#' })
-  await settled(t, node, broker)
-  t.deepEqual(hours, ['v/renewed 3'])
-})
+brokerTest(
+  "Q7 a bridge passes the broker's message expiry to the mesh, also for a renewed retained value",
+  async (t) => {
+    const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+    const { client } = await deviceAt(t, broker)
+    const say = (topic, messageExpiryInterval, retain = true) =>
+      client.publishAsync(topic, 'on', { qos: 1, retain, properties: { messageExpiryInterval } })
+    const hours = []
+    await node.subscribe('v/#', (_value, { topic, headers }) =>
+      hours.push(`${topic} ${Math.round(Number(headers['mqtt-expiry']) / 3600)}`),
+    )
+    await Promise.all([say('v/renewed', 3600), say('v/same', 3600)])
+    const first = await bridgeMqtt(node, broker.url, { topics: '#' })
+    await say('v/message', 7200, false)
+    await settled(t, node, broker)
+    await first.close()
+    t.deepEqual(hours.splice(0).sort(), ['v/message 2', 'v/renewed 1', 'v/same 1'])
+    await say('v/renewed', 3 * 3600)
+    await bridgeMqtt(node, broker.url, { topics: '#' })
+    await settled(t, node, broker)
+    t.deepEqual(hours, ['v/renewed 3'])
+  },
+)

@@ -23,7 +23,7 @@ import { certificateIn, Mosquitto } from '../../../support/mosquitto.ts'
 import { skip } from '../../../support/skip.ts'
 import { brokerTest, deviceAt, has, heardBy, lone, reportsOf } from './scene.ts'
 
-test('wrong arguments of a bridge are refused with the cure, and without the password', async (t) => {
+test('bridgeMqtt rejects bad arguments with INVALID_ARGUMENT and a remedy, without the password', async (t) => {
   const node = await lone(t)
   const url = `mqtts://user:secret@127.0.0.1:${(await freePorts(1))[0]}`
   const topics = '#'
@@ -47,7 +47,7 @@ test('wrong arguments of a bridge are refused with the cure, and without the pas
   }
 })
 
-test('a bridge leaves out only the filters that another one covers', (t) => {
+test('widest() drops only the topic filters that another filter covers', (t) => {
   const wordsOf = (levels, length) =>
     length === 1
       ? levels
@@ -67,7 +67,7 @@ test('a bridge leaves out only the filters that another one covers', (t) => {
   t.deepEqual(widest(['a/+', 'a/#', 'a', '+/b']), ['+/b', 'a/#'])
 })
 
-test('Q7 between two retained values of meshes, the one that was written later wins', (t) => {
+test('Q7 winnerOf picks the later write of two retained values that both come from a mesh', (t) => {
   const mesh = { payload: Buffer.from('here'), writtenAt: 100, origin: 'mesh' }
   const winner = (mark, isUnsent = false) =>
     winnerOf(mesh, { payload: Buffer.from('there'), mark }, { isUnsent })
@@ -79,7 +79,7 @@ test('Q7 between two retained values of meshes, the one that was written later w
   t.is(winnerOf({ ...mesh, origin: 'broker' }, undefined, { isComplete: false }), undefined)
 })
 
-test('a bridge to a broker without MQTT 5 fails with a clear error', async (t) => {
+test('bridgeMqtt fails with CONFIG if the broker does not support MQTT 5', async (t) => {
   const [aedes, node] = await Promise.all([Aedes.createBroker(), lone(t)])
   const server = createServer(aedes.handle).listen(0, '127.0.0.1')
   t.teardown(() => [aedes.close(), server.close()])
@@ -91,23 +91,26 @@ test('a bridge to a broker without MQTT 5 fails with a clear error', async (t) =
   t.regex(message, /does not speak MQTT 5.*use a newer broker/)
 })
 
-brokerTest('a wrong password is reported once while the bridge tries on, and is shown nowhere', async (t) => {
-  const [broker, log] = [await Mosquitto.start(t, { users: { ann: 'right' } }), new LogLines()]
-  const node = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha']), log })
-  const reports = reportsOf(node)
-  const url = broker.url.replace('//', '//ann:secret@')
-  await bridgeMqtt(node, url, { topics: '#' })
-  await until(() => broker.log.split('not authorised').length > 3, 'three attempts')
-  t.is(reports.length, 1)
-  t.is(log.matching(/refuses the login.*check username and password/).length, 1)
-  t.notRegex(JSON.stringify([log.lines, node.members()]), /secret/)
-  t.regex(
-    (await errorOf(t, bridgeMqtt(node, broker.url, { topics: '#' }))).message,
-    /has a bridge with these/,
-  )
-})
+brokerTest(
+  'a bridge reports a wrong password once while it retries, and never logs the password',
+  async (t) => {
+    const [broker, log] = [await Mosquitto.start(t, { users: { ann: 'right' } }), new LogLines()]
+    const node = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha']), log })
+    const reports = reportsOf(node)
+    const url = broker.url.replace('//', '//ann:secret@')
+    await bridgeMqtt(node, url, { topics: '#' })
+    await until(() => broker.log.split('not authorised').length > 3, 'three attempts')
+    t.is(reports.length, 1)
+    t.is(log.matching(/refuses the login.*check username and password/).length, 1)
+    t.notRegex(JSON.stringify([log.lines, node.members()]), /secret/)
+    t.regex(
+      (await errorOf(t, bridgeMqtt(node, broker.url, { topics: '#' }))).message,
+      /has a bridge with these/,
+    )
+  },
+)
 
-brokerTest('each kind of message that is refused is reported once, and the others cross', async (t) => {
+brokerTest('a bridge reports each kind of refused message once, and still forwards the others', async (t) => {
   const acl = ['user ann', 'topic readwrite open/#', 'topic read shut/#']
   const options = { users: { ann: 'p@ss/w' }, acl, lines: ['max_packet_size 2000000'] }
   const [broker, node] = await Promise.all([Mosquitto.start(t, options), lone(t)])
@@ -134,7 +137,7 @@ brokerTest('each kind of message that is refused is reported once, and the other
   t.regex(reports.at(-1), /ends the connection each time/)
 })
 
-brokerTest('a bridge checks the certificate of its broker, and shows its own', async (t) => {
+brokerTest("a bridge verifies the broker's certificate, and presents its client certificate", async (t) => {
   if (probe('openssl', ['version']).code !== 0) return skip(t, 'there is no openssl')
   const folder = temporaryFolder(t)
   const [tls, other] = [certificateIn(folder), certificateIn(folder, 'other')]
@@ -150,7 +153,7 @@ brokerTest('a bridge checks the certificate of its broker, and shows its own', a
   t.regex(reports.sort().join('\n'), /^TLS fails \(self.signed certificate.*\); check .*\nconnected$/)
 })
 
-brokerTest('retained values of 4 MiB cross, and a larger one is reported', async (t) => {
+brokerTest('a bridge forwards retained values of 4 MiB, and reports a larger one', async (t) => {
   const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
   const [reports, device] = [reportsOf(node), await deviceAt(t, broker)]
   const large = 'x'.repeat(2 ** 22)

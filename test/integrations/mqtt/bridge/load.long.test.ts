@@ -9,40 +9,49 @@ import { brokerTest, deviceAt, has, heardBy, lone, reportsOf } from './scene.ts'
 
 const numbered = (topic, length) => Array.from({ length }, (_, index) => `${topic} ${index}`).join()
 
-brokerTest('Q7 a burst of 50,000 messages arrives whole and in order, in each direction', async (t) => {
-  const [broker, { alpha, bravo }] = await Promise.all([Mosquitto.start(t), startMesh(t, ['alpha', 'bravo'])])
-  const reports = reportsOf(alpha)
-  await bridgeMqtt(alpha, broker.url, { topics: '#' })
-  const [heard, device] = await Promise.all([heardBy(bravo, 'up'), deviceAt(t, broker)])
-  for (let index = 0; index < 50_000; index += 1) await bravo.publish('down', index)
-  await until(() => device.lines.at(-1) === 'down 49999', 'the last one at the broker', 60_000)
-  t.true(device.lines.join() === numbered('down', 50_000))
-  for (let index = 0; index < 50_000; index += 1000)
-    await Promise.all(Array.from({ length: 1000 }, (_, more) => device.say('up', `${index + more}`)))
-  await until(() => heard.at(-1) === 'up 49999', 'the last one in the mesh', 60_000)
-  t.true(heard.join() === numbered('up', 50_000))
-  t.deepEqual(reports, ['connected'])
-})
+brokerTest(
+  'Q7 a bridge forwards a burst of 50,000 messages completely and in order, in each direction',
+  async (t) => {
+    const [broker, { alpha, bravo }] = await Promise.all([
+      Mosquitto.start(t),
+      startMesh(t, ['alpha', 'bravo']),
+    ])
+    const reports = reportsOf(alpha)
+    await bridgeMqtt(alpha, broker.url, { topics: '#' })
+    const [heard, device] = await Promise.all([heardBy(bravo, 'up'), deviceAt(t, broker)])
+    for (let index = 0; index < 50_000; index += 1) await bravo.publish('down', index)
+    await until(() => device.lines.at(-1) === 'down 49999', 'the last one at the broker', 60_000)
+    t.true(device.lines.join() === numbered('down', 50_000))
+    for (let index = 0; index < 50_000; index += 1000)
+      await Promise.all(Array.from({ length: 1000 }, (_, more) => device.say('up', `${index + more}`)))
+    await until(() => heard.at(-1) === 'up 49999', 'the last one in the mesh', 60_000)
+    t.true(heard.join() === numbered('up', 50_000))
+    t.deepEqual(reports, ['connected'])
+  },
+)
 
-brokerTest('Q7 a broker that hangs costs the oldest messages, and holds no publisher back', async (t) => {
-  const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
-  const reports = reportsOf(node)
-  await bridgeMqtt(node, broker.url, { topics: '#' })
-  broker.freeze()
-  const megabyte = Buffer.alloc(2 ** 20)
-  for (let index = 0; index < 80; index += 1) {
-    await node.publish('large', megabyte)
-    if (index === 8) await node.publish('value', 'kept', { retain: true })
-  }
-  await until(() => reports.length > 1, 'the report')
-  broker.continue()
-  const device = await deviceAt(t, broker)
-  await device.client.unsubscribeAsync('#')
-  await device.client.subscribeAsync('value')
-  await has(device.lines, 'value kept')
-  t.is(reports.length, 2)
-  t.regex(reports[1], /more than 64 MiB wait for the broker.*bring the broker back/)
-})
+brokerTest(
+  'Q7 while the broker hangs, a bridge reports its 64 MiB queue overflow and blocks no publisher',
+  async (t) => {
+    const [broker, node] = await Promise.all([Mosquitto.start(t), lone(t)])
+    const reports = reportsOf(node)
+    await bridgeMqtt(node, broker.url, { topics: '#' })
+    broker.freeze()
+    const megabyte = Buffer.alloc(2 ** 20)
+    for (let index = 0; index < 80; index += 1) {
+      await node.publish('large', megabyte)
+      if (index === 8) await node.publish('value', 'kept', { retain: true })
+    }
+    await until(() => reports.length > 1, 'the report')
+    broker.continue()
+    const device = await deviceAt(t, broker)
+    await device.client.unsubscribeAsync('#')
+    await device.client.subscribeAsync('value')
+    await has(device.lines, 'value kept')
+    t.is(reports.length, 2)
+    t.regex(reports[1], /more than 64 MiB wait for the broker.*bring the broker back/)
+  },
+)
 
 async function pair(t) {
   const [broker, mesh] = await Promise.all([Mosquitto.start(t), startMesh(t, ['alpha', 'bravo', 'user'])])
@@ -64,7 +73,7 @@ async function pair(t) {
 
 for (const closed of ['runner', 'bridge'])
   brokerTest(
-    `Q7 nothing is lost or doubled when the ${closed} is closed and another node goes on`,
+    `Q7 no message is lost or duplicated when the ${closed} is closed and another node takes over`,
     async (t) => {
       const scene = await pair(t)
       const { user, heard, device, next } = scene

@@ -51,7 +51,7 @@ function signal() {
   return made
 }
 
-test('Q8: a session follows its device with its queue, the options of its filters, and the properties', async (t) => {
+test("Q8: a session moves to its device's new node with its queue, subscription options and properties", async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const v5 = { protocolVersion: 5, properties: { sessionExpiryInterval: 600 } }
   const first = await wake(t, alpha, v5)
@@ -70,7 +70,7 @@ test('Q8: a session follows its device with its queue, the options of its filter
   t.deepEqual([...alpha.reasons, ...bravo.reasons], [])
 })
 
-test('Q8: what is in flight keeps its ids in both directions, so QoS 2 comes once', async (t) => {
+test('Q8: in-flight messages keep their packet ids when a session moves, so QoS 2 is delivered once', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const { got } = await subscriber(t, bravo, { filter: 'up' })
   const lasting = hello('valve', { isClean: false })
@@ -92,7 +92,7 @@ for (const [late, step] of [
   ['alpha', 'listen'],
   ['bravo', 'end'],
 ])
-  test(`Q8: a message that reaches ${late} late is neither lost nor doubled in a move to bravo`, async (t) => {
+  test(`Q8: a message that reaches ${late} late is delivered once while the session moves to bravo`, async (t) => {
     const nodes = await nodesOf(t)
     const [alpha, bravo] = await serveAll(nodes.slice(0, 2))
     await sleeper(t, alpha, { qos: 2 })
@@ -111,7 +111,7 @@ for (const [late, step] of [
     t.deepEqual(await upTo('end'), ['early', 'late', 'end'])
   })
 
-test('Q8: a queue of many pages and the retained values of a new filter move in their order', async (t) => {
+test('Q8: a large queue and pending retained values keep their order when a session moves', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t, { limits: { inFlight: 1 } })
   await alpha.node.publish('value', 'kept', { retain: true, until: 'all' })
   const first = new Raw(t, alpha.port, hello('valve', { isClean: false }), packet(0x82, [0, 1], 't', [1]))
@@ -125,7 +125,7 @@ test('Q8: a queue of many pages and the retained values of a new filter move in 
   t.true((await upTo('end')).join() === [...texts, 'kept', 'end'].join())
 })
 
-test('Q8: the rights at the new node decide what a session keeps', async (t) => {
+test("Q8: the user's permissions at the new node decide what a moved session keeps", async (t) => {
   const hash = await hashPassword('secret')
   const nodes = await nodesOf(t, ['alpha', 'bravo'])
   const usersWith = (subscribe) => ({ version: 1, users: [{ name: 'u', hash, subscribe }] })
@@ -142,14 +142,14 @@ test('Q8: the rights at the new node decide what a session keeps', async (t) => 
   await alpha.reason(/bravo does not take it: it may not subscribe to "secret"/)
 })
 
-test('Q8: a clean start ends the session at the other node too', async (t) => {
+test('Q8: a clean start at one node also discards the session at the other node', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await sleeper(t, alpha)
   await (await device(t, bravo, { clientId: 'valve' })).client.endAsync()
   t.false((await wake(t, alpha)).isPresent)
 })
 
-test('Q8: a session whose handover breaks stays whole, and moves at the next claim', async (t) => {
+test('Q8: a session stays intact when its handover fails, and moves on the next attempt', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await sleeper(t, alpha)
   await alpha.node.publish('t', 'waited', { until: 'all' })
@@ -160,7 +160,7 @@ test('Q8: a session whose handover breaks stays whole, and moves at the next cla
   t.deepEqual(await (await wake(t, bravo)).upTo('waited'), ['waited'])
 })
 
-test('Q8: a handover that its giver has given up does not cost the session in the next one', async (t) => {
+test('Q8: a session survives when the sender abandons one handover and starts another', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await sleeper(t, alpha)
   await alpha.node.publish('t', 'waited', { until: 'all' })
@@ -182,7 +182,7 @@ test('Q8: a handover that its giver has given up does not cost the session in th
   await closing
 })
 
-test('Q8: an endpoint that takes no sessions gets none, and the loss is counted', async (t) => {
+test('Q8: if the new endpoint does not support handover, the session is lost and counted in dropped', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await sleeper(t, alpha)
   await alpha.node.publish('t', 1, { until: 'all' })
@@ -193,7 +193,7 @@ test('Q8: an endpoint that takes no sessions gets none, and the loss is counted'
 })
 
 for (const what of ['node', 'endpoint'])
-  test(`Q8: a closing ${what} leaves its sessions and wills to another, and only a device that stays away has its will`, async (t) => {
+  test(`Q8: a closing ${what} hands over sessions and wills, and only a device that stays offline has its will published`, async (t) => {
     const [alpha, bravo, charlie] = await serveAll(await nodesOf(t))
     const wills = await subscriber(t, charlie, { filter: 'status/#' })
     await sleeper(t, alpha, { filter: 't' })
@@ -214,7 +214,7 @@ for (const what of ['node', 'endpoint'])
     t.deepEqual(alpha.reasons, [])
   })
 
-test('Q8: a device that wakes at a third node during the handover of a closing one finds its session', async (t) => {
+test("Q8: a device that reconnects to a third node during a closing node's handover gets its session", async (t) => {
   const endpoints = await serveAll(await nodesOf(t))
   const [alpha] = endpoints
   await sleeper(t, alpha)
@@ -245,7 +245,7 @@ test('Q8: a device that wakes at a third node during the handover of a closing o
   await closing
 })
 
-test('Q8: when no endpoint confirms the handover, the wills come with the stop', async (t) => {
+test('Q8: a closing node publishes the wills itself if no endpoint confirms the handover', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const wills = await bravo.node.subscribe('status/#')
   await device(t, alpha, { ...willOf('lamp'), clean: false })
@@ -255,7 +255,7 @@ test('Q8: when no endpoint confirms the handover, the wills come with the stop',
   t.like((await wills.next()).value, { topic: 'status/lamp', from: 'alpha' })
 })
 
-test('Q8: a node that has no seed waits a moment for the members that have its sessions', async (t) => {
+test('Q8: an endpoint on a node that is its own seed waits briefly for members that hold its sessions', async (t) => {
   const [first] = (await peersOf(['alpha'])).peers
   const seeds = [first.address]
   const other = await startNode(t, { name: 'bravo', bind: '127.0.0.1:0', seeds })
@@ -275,7 +275,7 @@ test('Q8: a node that is alone in its peers list does not wait for members', asy
   await t.notThrowsAsync(within(HANGS_MS, served, 'the endpoint listens'))
 })
 
-test('Q8: an endpoint that waits for members fails when its node closes', async (t) => {
+test('Q8: serveMqtt fails with CLOSED if its node closes while it waits for members', async (t) => {
   const node = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0', seeds: [] })
   const host = hostOf(node)
   const wait = host.untilDiscovery
@@ -287,7 +287,7 @@ test('Q8: an endpoint that waits for members fails when its node closes', async 
   await t.throwsAsync(within(HANGS_MS, served, 'the start fails'), { code: 'CLOSED' })
 })
 
-test('Q8: a node with a seed beside its peers list, or without a list, may have members', async (t) => {
+test('Q8: isListedAlone is false for a node with a seed, with other listed peers, or with no peers list', async (t) => {
   const {
     peers: [absent],
   } = await peersOf(['bravo'])
@@ -299,22 +299,25 @@ test('Q8: a node with a seed beside its peers list, or without a list, may have 
   for (const options of all) t.false(hostOf(await startNode(t, { name: 'alpha', ...options })).isListedAlone)
 })
 
-test.serial('Q8: a device waits for its session while the node with it pauses', async (t) => {
-  const peers = await peersOf(['alpha', 'bravo'])
-  const node = await startNode(t, { name: 'bravo', peers })
-  const alpha = await endpointProcess(t, { name: 'alpha', peers })
-  const bravo = await serve(node)
-  await knowsEndpoints(node, 1)
-  await (await subscriber(t, alpha, VALVE)).client.endAsync()
-  alpha.freeze()
-  await until(() => node.peers()[0].state === 'dead', 'it is taken for dead')
-  const woken = wake(t, bravo)
-  await until(() => bravo.counts().devices === 1, 'the device waits')
-  alpha.continue()
-  t.true((await woken).isPresent)
-})
+test.serial(
+  'Q8: a connecting device waits for its session while the node that holds it is frozen',
+  async (t) => {
+    const peers = await peersOf(['alpha', 'bravo'])
+    const node = await startNode(t, { name: 'bravo', peers })
+    const alpha = await endpointProcess(t, { name: 'alpha', peers })
+    const bravo = await serve(node)
+    await knowsEndpoints(node, 1)
+    await (await subscriber(t, alpha, VALVE)).client.endAsync()
+    alpha.freeze()
+    await until(() => node.peers()[0].state === 'dead', 'it is taken for dead')
+    const woken = wake(t, bravo)
+    await until(() => bravo.counts().devices === 1, 'the device waits')
+    alpha.continue()
+    t.true((await woken).isPresent)
+  },
+)
 
-test('Q8: a closing node says goodbye only when the others know which wills have moved', async (t) => {
+test('Q8: a closing node announces that it leaves only after its peers know which wills have moved', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await device(t, alpha, willOf('lamp'))
   const host = hostOf(alpha.node)
@@ -329,7 +332,7 @@ test('Q8: a closing node says goodbye only when the others know which wills have
   t.deepEqual(told, ['alive'])
 })
 
-test('E6: the signal of close() ends a handover that hangs, and the lost queue is reported', async (t) => {
+test('E6: aborting the signal of close() ends a hung handover, and mqtt:dropped reports the lost queue', async (t) => {
   const [alpha] = await twoEndpoints(t)
   await sleeper(t, alpha)
   await alpha.node.publish('t', 'queued', { headers: { 'mqtt-qos': '1' }, until: 'all' })
@@ -346,7 +349,7 @@ test('E6: the signal of close() ends a handover that hangs, and the lost queue i
 })
 
 for (const hasSession of [false, true])
-  test(`Q8: a message that a stop cuts off is ${hasSession ? 'a gap for a session' : 'no gap without sessions'}`, async (t) => {
+  test(`Q8: a message still missing at close() is ${hasSession ? 'a gap for a session' : 'no gap without sessions'}`, async (t) => {
     const [node, publisher] = await nodesOf(t, ['alpha', 'bravo'])
     const alpha = await serve(node)
     if (hasSession) await sleeper(t, alpha)

@@ -34,14 +34,14 @@ async function beginLongDrain({ node }, caller) {
   return () => Promise.all([finish(), job, closing])
 }
 
-test('Q8: the members know an endpoint when it has started', async (t) => {
+test('Q8: peers already see an endpoint in the node metadata when serveMqtt resolves', async (t) => {
   const [alpha, bravo] = await nodesOf(t, ['alpha', 'bravo'])
   withholdMetadataTurn(alpha)
   await serve(alpha)
   t.truthy(bravo.peers()[0].announced['zmqnet.mqtt'])
 })
 
-test('Q8: an endpoint with fewer topics is no heir beside one that has all', async (t) => {
+test('Q8: a closing endpoint prefers a successor that serves all topics to one that serves fewer', async (t) => {
   const [alpha, , charlie] = await threeHubs(t, {}, { topics: 'garden/#' })
   await sleeper(t, alpha, { filter: '+/valve' })
   await alpha.node.close()
@@ -49,7 +49,7 @@ test('Q8: an endpoint with fewer topics is no heir beside one that has all', asy
   t.deepEqual(await (await wake(t, charlie)).upTo('close'), ['close'])
 })
 
-test('Q8: an endpoint with fewer topics gets only the sessions whose filters it covers', async (t) => {
+test('Q8: a successor that serves fewer topics gets only the sessions whose filters it covers', async (t) => {
   const nodes = await nodesOf(t, ['alpha', 'bravo'])
   const [alpha, bravo] = [await serve(nodes[0]), await serve(nodes[1], { topics: 'garden/#' })]
   await sleeper(t, alpha, { filter: 'garden/valve' })
@@ -61,7 +61,7 @@ test('Q8: an endpoint with fewer topics gets only the sessions whose filters it 
   t.is(alpha.reasons.join(), 'the endpoint closes')
 })
 
-test('Q8: what one heir does not know or refuses goes to the next', async (t) => {
+test('Q8: a session whose user one successor does not know or permit goes to the next successor', async (t) => {
   const [a, b, c] = ['a', 'b', 'c'].map((name) => ({ name }))
   const narrow = { ...c, subscribe: ['other'] }
   const hubs = await threeHubs(t, usersOf(a, b, c), usersOf(a, narrow), usersOf(b, c))
@@ -72,7 +72,7 @@ test('Q8: what one heir does not know or refuses goes to the next', async (t) =>
     t.deepEqual(await (await wake(t, hubs[at], login(name))).upTo('waited'), ['waited'])
 })
 
-test('Q8: a draining endpoint with an heir sends a device with a clean session away at once', async (t) => {
+test('Q8: a draining endpoint with a successor disconnects a clean-session device immediately', async (t) => {
   const [alpha, bravo] = await Promise.all((await nodesOf(t, ['alpha', 'bravo'])).map((node) => serve(node)))
   const { closed } = await subscriber(t, alpha)
   const finish = await beginLongDrain(alpha, bravo.node)
@@ -101,7 +101,7 @@ for (const [what, options] of [
     await finish()
   })
 
-test('Q10: a draining endpoint serves a shared subscription, and keeps a backlog for a late heir', async (t) => {
+test('Q10: a draining endpoint serves a shared subscription, and keeps its backlog for a late successor', async (t) => {
   const [first, other] = await nodesOf(t, ['alpha', 'bravo'])
   const alpha = await serve(first)
   await sleeper(t, alpha, { filter: '$share/asleep/t' })
@@ -114,7 +114,7 @@ test('Q10: a draining endpoint serves a shared subscription, and keeps a backlog
   t.deepEqual(await (await woken).upTo('waited'), ['waited'])
 })
 
-test('Q8: the grace of a will lasts while devices that were sent away arrive, up to its bound', (t) => {
+test("Q8: DeviceWills extends a will's grace period while moved devices keep reconnecting, up to a limit", (t) => {
   const host = { now: 0 }
   const topics = { disconnected: async () => {} }
   const wills = new DeviceWills({ host, topics, sessions: new Map(), isConnected: () => false })

@@ -21,7 +21,7 @@ function separate(...hubs) {
 const send = ({ node }, topic, text) => node.publish(topic, text, { until: 'all' })
 
 for (const where of ['connected', 'asleep, and wakes at the newer', 'asleep, and wakes at the earlier'])
-  test(`Q9: the queue of an earlier session is merged without repeats, when the device is ${where}`, async (t) => {
+  test(`Q9: a device's earlier and newer sessions merge without duplicates when it is ${where}`, async (t) => {
     const [alpha, bravo] = await twoEndpoints(t)
     await sleeper(t, alpha)
     await send(alpha, 'a', 'waited')
@@ -50,7 +50,7 @@ for (const where of ['connected', 'asleep, and wakes at the newer', 'asleep, and
 for (const [what, options, limits] of [
   ['after a clean start', { protocolVersion: 5, clean: true, properties: { sessionExpiryInterval: 60 } }],
   ['for another user', { username: 'other' }],
-  ['when the new one has had to forget its deliveries', {}, { deliveredStreams: 0 }],
+  ['when the new session has evicted its delivery records', {}, { deliveredStreams: 0 }],
 ])
   test(`Q9: an earlier session is dropped and reported ${what}`, async (t) => {
     const hash = await hashPassword('secret')
@@ -70,7 +70,7 @@ for (const [what, options, limits] of [
     t.deepEqual(await upTo('end'), ['first', 'end'])
   })
 
-test('Q9: a handover that fails is repeated for a device that is connected already', async (t) => {
+test('Q9: a failed handover of an earlier session is retried while the device is already connected', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await sleeper(t, alpha)
   await send(alpha, 'a', 'waited')
@@ -82,7 +82,7 @@ test('Q9: a handover that fails is repeated for a device that is connected alrea
   t.deepEqual(await upTo('waited'), ['waited'])
 })
 
-test('Q9: the rights at the node of the new session decide what it gets of the earlier one', async (t) => {
+test("Q9: the permissions at the new session's node filter the messages merged from the earlier one", async (t) => {
   const hash = await hashPassword('secret')
   const nodes = await nodesOf(t, ['alpha', 'bravo'])
   const reading = (subscribe) => ({ users: { version: 1, users: [{ name: 'u', hash, subscribe }] } })

@@ -55,7 +55,7 @@ async function withProcess(t, start = startNode) {
   return { alpha, bravo }
 }
 
-test('Q5: a broken connection has its will published, and DISCONNECT withdraws it', async (t) => {
+test("Q5: a device's will is published when its connection breaks, but not after DISCONNECT", async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const { got } = await subscriber(t, bravo)
   await (await device(t, alpha, willOf('polite'))).client.endAsync()
@@ -67,7 +67,7 @@ test('Q5: a broken connection has its will published, and DISCONNECT withdraws i
   t.deepEqual(await got(2), ['status/broken offline q1', 'end  q1'])
 })
 
-test('Q4: the newest connection wins, at one node and across nodes, without a will', async (t) => {
+test('Q4: the newest connection with a client id takes over, on any node, and no will is published', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const { got } = await subscriber(t, bravo)
   const options = { ...willOf('lamp'), clean: false }
@@ -84,7 +84,7 @@ test('Q4: the newest connection wins, at one node and across nodes, without a wi
   t.deepEqual(await got(1), ['end  q1'])
 })
 
-test('Q4: of two connections with one id at the same moment, exactly one stays', async (t) => {
+test('Q4: of two simultaneous connections with the same client id, exactly one stays open', async (t) => {
   const endpoints = await twoEndpoints(t)
   const pairs = Array.from({ length: 30 }, (_, index) =>
     endpoints.map(({ port }) => new Raw(t, port, hello(`id${index}`))),
@@ -98,7 +98,7 @@ test('Q4: of two connections with one id at the same moment, exactly one stays',
   }
 })
 
-test('Q4: after a partition, the newer connection stays, also when its clock is an hour behind', async (t) => {
+test('Q4: after a partition, the newer connection with a client id wins, despite an hour of clock skew', async (t) => {
   const mesh = await startCutMesh(t)
   Object.defineProperty(hostOf(mesh.charlie), 'wallNow', { get: () => Date.now() - 3_600_000 })
   const [alpha, charlie] = await serveAll([mesh.alpha, mesh.charlie])
@@ -113,7 +113,7 @@ test('Q4: after a partition, the newer connection stays, also when its clock is 
   t.true(newer.every(({ client }) => client.connected))
 })
 
-test('Q5: a node that was taken for dead disconnects only the devices with a will, and without it', async (t) => {
+test('Q5: a node wrongly declared dead disconnects only devices with a will, and does not publish it again', async (t) => {
   const mesh = await startCutMesh(t)
   const [charlie] = await serveAll([mesh.charlie])
   const topics: string[] = []
@@ -131,7 +131,7 @@ test('Q5: a node that was taken for dead disconnects only the devices with a wil
 })
 
 for (const what of ['node', 'endpoint'])
-  test(`Q5: a closing ${what} without an heir acknowledges what it took, and has its wills out before the sockets close`, async (t) => {
+  test(`Q5: a closing ${what} with no successor acks accepted messages, and publishes wills before it disconnects`, async (t) => {
     const [alpha, bravo] = await twoEndpoints(t)
     const host = hostOf(alpha.node)
     const call = host.call.bind(host)
@@ -162,7 +162,7 @@ for (const what of ['node', 'endpoint'])
     t.is(await bravo.node.retained('status/lamp', { as: 'text' }), 'online')
   })
 
-test('Q5: the will that a closing node has no time for comes from another node', async (t) => {
+test("Q5: when a node closes with drain: 0, another node publishes its devices' wills", async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const { got } = await subscriber(t, bravo)
   await device(t, alpha, willOf('lamp'))
@@ -173,7 +173,7 @@ test('Q5: the will that a closing node has no time for comes from another node',
   t.is(await until(() => writers[0], 'the node has the will'), 'bravo')
 })
 
-test('mosquitto_sub gets what mosquitto_pub -r sent to a node that has been killed since', async (t) => {
+test('mosquitto_sub gets the retained values that mosquitto_pub sent to a node that was then killed', async (t) => {
   if (skipsWithoutMosquitto(t)) return
   const { alpha, bravo } = await withProcess(t)
   for (const [version, qos] of [
@@ -189,7 +189,7 @@ test('mosquitto_sub gets what mosquitto_pub -r sent to a node that has been kill
   t.deepEqual(out.trim().split('\n').sort(), ['q/1 ON 1 1', 'q/2 ON 2 1'])
 })
 
-test('Q5: when a node is killed, a device that has moved stays online, and the other has its will', async (t) => {
+test('Q5: when a node is killed, wills are published only for devices that have not reconnected elsewhere', async (t) => {
   const { alpha, bravo } = await withProcess(t)
   const { got } = await subscriber(t, bravo)
   for (const id of ['moves', 'stays']) await device(t, alpha, willOf(id))
@@ -204,7 +204,7 @@ test('Q5: when a node is killed, a device that has moved stays online, and the o
 
 // Alone, because its burst would stall the nodes of the other tests.
 test.serial(
-  'Q3: after a freeze, a device gets the whole backlog, and one that has moved has no will',
+  "Q3: after a node freeze, a device gets its whole backlog, and a moved device's will is not published",
   async (t) => {
     const { alpha, bravo } = await withProcess(t)
     const { got } = await subscriber(t, alpha, { keepalive: 0 })
@@ -248,12 +248,13 @@ async function moveDuringFreeze(t, afterContinue = () => {}) {
 }
 
 // Alone, because the other tests can stall bravo for longer than alpha waits for it.
-test.serial('Q4: what a device left at a frozen node counts for nothing when it has moved', (t) =>
-  moveDuringFreeze(t),
+test.serial(
+  'Q4: a node that resumes from a freeze discards unread packets of devices that moved meanwhile',
+  (t) => moveDuringFreeze(t),
 )
 
 test.serial(
-  'Q4: after a freeze, a connection that has ended elsewhere is a move if it was newer',
+  'Q4: after a freeze, a newer connection elsewhere supersedes the local one, even if it has ended',
   async (t) => {
     const { alpha, bravo } = await withProcess(t, startOnRealClock)
     const { lines } = await subscriber(t, bravo)
@@ -275,7 +276,7 @@ test.serial(
 )
 
 // Alone, because it blocks this process, and with it bravo.
-test.serial('Q4: after a freeze, a node waits for a slow endpoint to say who has moved', (t) =>
+test.serial('Q4: after a freeze, a node waits for a slow endpoint to report which devices have moved', (t) =>
   moveDuringFreeze(t, () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2500)),
 )
 

@@ -10,7 +10,7 @@ import { aroundPages, nodesOf, sleeper, wake } from './scene.ts'
 /** Longer than two searches for a session. */
 const SLOW_MS = 4500
 
-test('Q8: a failed transfer costs no confirmed session, and is repeated', async (t) => {
+test('Q8: a failed handover batch is retried, and no session is lost', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   const ids = Array.from({ length: 250 }, (_, index) => `valve-${index}`)
   for (const clientId of ids) await (await subscriber(t, alpha, { clientId, clean: false })).client.endAsync()
@@ -21,7 +21,7 @@ test('Q8: a failed transfer costs no confirmed session, and is repeated', async 
   for (const clientId of ids) t.true((await wake(t, bravo, { clientId })).isPresent)
 })
 
-test('Q8: a device waits for its session while the endpoint that has it is slow', async (t) => {
+test('Q8: a connecting device waits for its session while the endpoint that holds it is slow', async (t) => {
   const [alpha, bravo] = await twoEndpoints(t)
   await sleeper(t, alpha)
   const released = signal()
@@ -37,7 +37,7 @@ test('Q8: a device waits for its session while the endpoint that has it is slow'
   await closed
 })
 
-test('E7: retained values do not wait behind the sessions', async (t) => {
+test('E7: close() hands over retained values without waiting for the MQTT session handover', async (t) => {
   const [alpha] = await serveAll(await nodesOf(t, ['alpha', 'bravo']), { topics: 'home/#' })
   await sleeper(t, alpha, { filter: 'home/#' })
   await alpha.node.publish('config', 1, { retain: true })
@@ -49,7 +49,7 @@ test('E7: retained values do not wait behind the sessions', async (t) => {
   await closed
 })
 
-test('Q8: a persistent session that is lost is reported, also with an empty queue', async (t) => {
+test('Q8: close() logs a warning for a lost persistent session, even if its queue is empty', async (t) => {
   const alpha = await oneEndpoint(t)
   await sleeper(t, alpha)
   await subscriber(t, alpha)
@@ -57,7 +57,7 @@ test('Q8: a persistent session that is lost is reported, also with an empty queu
   t.is(alpha.log.matching(/^warn Persistent MQTT sessions .* are lost: 1;/).length, 1)
 })
 
-test('Q8: a transfer ends at its size, but keeps the sessions of a large fan-out together', (t) => {
+test('Q8: nextTransfer limits a batch by size, but counts a message shared by many sessions once', (t) => {
   const image = () => ({ payload: { length: 600_000 } })
   const sessionWith = (message) => ({
     bytes: 600_000,

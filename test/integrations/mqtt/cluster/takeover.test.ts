@@ -38,6 +38,6 @@ async function loserWith(delaysMs: number[]) {
   return losers
 }
 
-test('Q4: the newer connection wins, also when its node is slow to answer', async (t) => {
+test('Q4: ClientIdTakeover keeps the newer connection, even if its node responds slowly', async (t) => {
   for (const delaysMs of [[], [1500], [1500, 900, 300]]) t.deepEqual(await loserWith(delaysMs), ['alpha'])
 })

@@ -8,7 +8,7 @@ import { device, hello, oneEndpoint, packet, Raw, subscriber, twoEndpoints } fro
 const hex = (...packets: Buffer[]) => Buffer.concat(packets).toString('hex')
 const PING = packet(0xc0)
 
-test('each filter gets a code, also a repeated one and one of 200 levels', async (t) => {
+test('SUBACK has a return code for each filter, including a repeated one and one of 200 levels', async (t) => {
   const alpha = await oneEndpoint(t)
   const filters = ['a', [0], 'x/'.repeat(200), [1], 'a', [2]]
   await t.notThrowsAsync(
@@ -16,7 +16,7 @@ test('each filter gets a code, also a repeated one and one of 200 levels', async
   )
 })
 
-test('SUBSCRIBE finds what its device has retained or cleared just before', async (t) => {
+test('SUBSCRIBE reflects retained values that the same device set or cleared just before', async (t) => {
   const [alpha] = await twoEndpoints(t)
   await alpha.node.publish('old', '0', { retain: true, until: 'all' })
   const talk = [packet(0x31, 'old'), packet(0x31, 'new', [49]), packet(0x82, [0, 1], '#', [0]), PING]
@@ -25,13 +25,13 @@ test('SUBSCRIBE finds what its device has retained or cleared just before', asyn
   t.is(raw.hex, `200200009003000100${hex(packet(0x31, 'new', [49]))}d000`)
 })
 
-test('an unknown version gets CONNACK 1', async (t) => {
+test('an unknown protocol version gets CONNACK return code 1', async (t) => {
   const raw = new Raw(t, (await oneEndpoint(t)).port, packet(0x10, 'MQTT', [9, 2, 0, 0], 'a'))
   await raw.closed()
   t.is(raw.hex, '20020001')
 })
 
-test('ids in Latin-1 stay distinct, and an empty id and a password without a name are welcome', async (t) => {
+test('Latin-1 client ids stay distinct; an empty id and a password without a user name are accepted', async (t) => {
   const alpha = await oneEndpoint(t)
   const withId = (byte: number) => packet(0x10, 'MQTT', [4, 2, 0, 0], [0, 1, byte])
   const others = [
@@ -49,7 +49,7 @@ for (const [qos, type] of [
   [1, 0x50],
   [2, 0x70],
 ])
-  test(`the packet ${type.toString(16)} does not end a delivery of QoS ${qos}`, async (t) => {
+  test(`an ack of the wrong type (0x${type.toString(16)}) does not complete a QoS ${qos} delivery`, async (t) => {
     const alpha = await oneEndpoint(t)
     const lasting = hello('a', { isClean: false })
     const raw = new Raw(t, alpha.port, lasting, packet(0x82, [0, 1], 't', [qos]))
@@ -72,7 +72,7 @@ test('MQTT 3.1 may repeat packets with DUP, and its CONNACK has no session flag'
   t.is(raw.hex, '20020000900300010070020002d000')
 })
 
-test('a broker that bridges in gets no echo, and keeps the retain flag', async (t) => {
+test('a broker that connects in bridge mode gets no echo of its messages, and sees the retain flag', async (t) => {
   const alpha = await oneEndpoint(t)
   const connect = packet(0x10, 'MQTT', [0x84, 0x2e, 0, 0], 'shed', '$SYS/broker/connection/shed/state', '0')
   const { got } = await subscriber(t, alpha)
@@ -115,7 +115,7 @@ const TALKS = {
 }
 
 for (const [version, packets] of Object.entries(TALKS))
-  test(`damaged packets of MQTT ${version} never stop the endpoint, and leave no device behind`, async (t) => {
+  test(`corrupt MQTT ${version} packets never crash the endpoint or leak a connection`, async (t) => {
     const alpha = await oneEndpoint(t)
     const whole = new Raw(t, alpha.port, ...packets)
     await whole.closed()

@@ -33,14 +33,14 @@ function isRunning(pid: number): boolean {
   }
 }
 
-test('JSON is a value and anything else is bytes, to a command and back', async (t) => {
+test('handleCommand passes JSON as values and anything else as bytes, in both directions', async (t) => {
   const { call } = await scene(t, CAT)
   for (const value of [{ a: [1, 'é'] }, '$(date)', '42', null]) t.deepEqual(await call(value), value)
   t.is(textOf(await call('an empty upload', { input: [] })), '')
   for (const bytes of [[], [0x22, 0xff, 0x22]]) t.deepEqual([...(await call(Buffer.from(bytes)))], bytes)
 })
 
-test('an exit code other than 0 fails a call and a stream, with the end of stderr', async (t) => {
+test('a nonzero exit code fails a call or stream with HANDLER_FAILED and the tail of stderr', async (t) => {
   const script = `console.log('half')
     for (let line = 1; line <= 5000; line++) console.error(String(line))
     console.error('why')
@@ -53,7 +53,7 @@ test('an exit code other than 0 fails a call and a stream, with the end of stder
   t.deepEqual([textOf(items), error?.code], ['half\n', 'HANDLER_FAILED'])
 })
 
-test('a command that writes without end fails its call, and frees its place', async (t) => {
+test('a command whose output exceeds maxReply fails its call, and frees its slot', async (t) => {
   const script = `const write = () => process.stdout.write('y'.repeat(4096), write); write()`
   const { call } = await scene(t, nodeCommand(script), { maxReply: 100_000 })
   for (const _ of [1, 2]) {
@@ -62,7 +62,7 @@ test('a command that writes without end fails its call, and frees its place', as
   }
 })
 
-test('a command need not read its input, also when that has no end', async (t) => {
+test('a call succeeds if the command does not read stdin, even with an endless upload', async (t) => {
   const { call } = await scene(t, nodeCommand("console.log('1')"))
   function* input() {
     for (;;) yield Buffer.alloc(65_536)
@@ -71,7 +71,7 @@ test('a command need not read its input, also when that has no end', async (t) =
   t.is(await call(undefined, { input: input() }), 1)
 })
 
-test('a command that does not exist is a clear error, at the start and later', async (t) => {
+test('a missing executable makes handleCommand throw, or fails each call if it is removed later', async (t) => {
   // Windows knows a program by its extension. The file never runs.
   const path = join(temporaryFolder(t), 'tool.exe')
   writeFileSync(path, '#!/bin/sh\n', { mode: 0o755 })
@@ -82,7 +82,7 @@ test('a command that does not exist is a clear error, at the start and later', a
     t.is((await errorOf(t, handleCommand(bravo, 'other', command))).code, 'INVALID_ARGUMENT')
 })
 
-test('an upload is the stdin of a command, whose stdout comes as it is written', async (t) => {
+test("an upload is piped to the command's stdin, and its stdout is streamed as it is written", async (t) => {
   const script = `process.stdin.on('data', (bytes) => process.stdout.write(bytes))
     process.stdin.on('end', () => process.stdout.write(process.env.ZMQNET_BODY))`
   const { stream } = await scene(t, nodeCommand(script))
@@ -96,7 +96,7 @@ test('an upload is the stdin of a command, whose stdout comes as it is written',
   t.is(textOf(items), 'ab{"n":1}')
 })
 
-test('a command never sees the end of an upload that broke', async (t) => {
+test('when an upload fails, the command is killed without seeing EOF on stdin', async (t) => {
   const cwd = temporaryFolder(t)
   const script = `process.on('SIGTERM', () => {})
     process.stdin.resume().on('end', () => fs.writeFileSync('whole', ''))
@@ -113,7 +113,7 @@ test('a command never sees the end of an upload that broke', async (t) => {
   t.false(existsSync(join(cwd, 'whole')))
 })
 
-test('cancelling and closing end a command and its children, also those that ignore SIGTERM', async (t) => {
+test("canceling a stream or closing the node kills the command's children, even if they ignore SIGTERM", async (t) => {
   const child = `process.on('SIGTERM', () => {}); console.log('%d', process.pid); setTimeout(() => {}, 60_000)`
   const script = `child_process.spawn(process.execPath, ['-e', "${child}"], { stdio: 'inherit' })`
   const { bravo, stream } = await scene(t, nodeCommand(script))
@@ -127,7 +127,7 @@ test('cancelling and closing end a command and its children, also those that ign
   }
 })
 
-test('E6: the signal of close() kills a command that ignores SIGTERM, without its grace', async (t) => {
+test('E6: aborting the signal of close() kills a command that ignores SIGTERM, without the grace period', async (t) => {
   if (skipsWithout(t, 'signals')) return
   const script =
     "process.on('SIGTERM', () => {}); console.log('%d', process.pid); setInterval(() => {}, 1000)"
@@ -139,7 +139,7 @@ test('E6: the signal of close() kills a command that ignores SIGTERM, without it
   t.pass()
 })
 
-test('V16: an idempotent call is repeated when its command was killed, and no other', async (t) => {
+test('V16: a call whose command was killed is retried only if it is idempotent', async (t) => {
   if (skipsWithout(t, 'signals')) return
   const script = 'read -r name; if mkdir "$name"; then sleep 60 & kill -9 $$; fi; echo 1'
   const { call } = await scene(t, ['sh', '-c', script], { cwd: temporaryFolder(t) })
@@ -147,7 +147,7 @@ test('V16: an idempotent call is repeated when its command was killed, and no ot
   t.is(await call('again', { idempotent: true }), 1)
 })
 
-test('a call ends with its command, although a child in the background holds stderr', async (t) => {
+test('a call ends when its command exits, even if a background child keeps stderr open', async (t) => {
   // The child ends with this process. On Windows, only a detached child outlives its parent.
   const script = `const options = { stdio: ['ignore', 'ignore', 'inherit'], detached: process.platform === 'win32' }
     const wait = 'setInterval(() => process.kill(${process.pid}, 0), 100)'
@@ -163,7 +163,7 @@ test('a call ends with its command, although a child in the background holds std
   t.regex((await errorOf(t, call(3))).message, /exited with 3: why/)
 })
 
-test('output that no value can hold stays bytes, unless it is JSON past the limits', async (t) => {
+test('output that is not representable JSON stays bytes, but too deeply nested JSON fails with TOO_LARGE', async (t) => {
   const { call } = await scene(t, CAT)
   t.deepEqual(await call({ id: 1234567890123456789n }), { id: 1234567890123456789n })
   const deep = `${'['.repeat(999)}"]"${']'.repeat(999)}`
@@ -172,7 +172,7 @@ test('output that no value can hold stays bytes, unless it is JSON past the limi
   t.like((await errorOf(t, call(Buffer.from(deep)))).remote, { code: 'TOO_LARGE' })
 })
 
-test('with "lines", the lines of a command are items; parts of them and stderr keep it alive', async (t) => {
+test('with "lines", each output line is a stream item, and partial lines and stderr act as keep-alives', async (t) => {
   const script = `console.error('working')
     const pieces = ['1', '2\\n{}\\n']
     readline.createInterface(process.stdin).on('line', () => process.stdout.write(pieces.shift()))`
@@ -187,7 +187,7 @@ test('with "lines", the lines of a command are items; parts of them and stderr k
   t.deepEqual(await drain(stream(undefined, { input: input() })), { items: [12, {}] })
 })
 
-test('a command can open its standard streams by name, also after all of its input is written', async (t) => {
+test('a command can open /dev/stdin, /dev/stdout and /dev/stderr, even after all input is written', async (t) => {
   if (skipsWithout(t, '/proc')) return
   const script = 'cat >/dev/null; cat /dev/stdin; echo half >/dev/stdout; echo why >/dev/stderr; exit 3'
   const { items, error } = await drain((await scene(t, ['sh', '-c', script])).stream(1))
@@ -198,7 +198,7 @@ test('a command can open its standard streams by name, also after all of its inp
 })
 
 test.serial(
-  'on Bun and Deno, a command gets the streams of the runtime, and no pipes of a shell',
+  "on Bun and Deno, a command gets the runtime's own stdio streams instead of shell pipes",
   async (t) => {
     if (skipsWithout(t, '/proc')) return
     const { call } = await scene(t, ['sh', '-c', 'if [ -p /dev/stdin ]; then echo 0; else cat; fi'])
@@ -210,24 +210,27 @@ test.serial(
   },
 )
 
-test.serial('commands leave no pipe open, and get pipes also after their maker was killed', async (t) => {
-  if (skipsWithout(t, '/proc')) return
-  const path = join(temporaryFolder(t), 'tool')
-  writeFileSync(path, '#!/bin/sh\ncat /dev/stdin\n', { mode: 0o755 })
-  const { call } = await scene(t, [path])
-  const countPipes = () =>
-    readdirSync('/proc/self/fd').filter((name) =>
-      statSync(`/proc/self/fd/${name}`, { throwIfNoEntry: false })?.isFIFO(),
-    ).length
-  t.is(await call(1), 1)
-  const before = countPipes()
-  const makers = readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8')
-    .split(' ')
-    .filter((pid) => pid !== '' && readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('hold()'))
-  t.is(makers.length, 1)
-  process.kill(-Number(makers[0]), 'SIGKILL')
-  for (const body of [2, 3, 4]) t.is(await call(body), body)
-  rmSync(path)
-  for (const _ of [1, 2]) t.regex((await errorOf(t, call())).message, /Cannot start/)
-  await until(() => countPipes() <= before, 'the close of all pipes')
-})
+test.serial(
+  'commands leak no pipes, and still run after the helper process that creates pipes is killed',
+  async (t) => {
+    if (skipsWithout(t, '/proc')) return
+    const path = join(temporaryFolder(t), 'tool')
+    writeFileSync(path, '#!/bin/sh\ncat /dev/stdin\n', { mode: 0o755 })
+    const { call } = await scene(t, [path])
+    const countPipes = () =>
+      readdirSync('/proc/self/fd').filter((name) =>
+        statSync(`/proc/self/fd/${name}`, { throwIfNoEntry: false })?.isFIFO(),
+      ).length
+    t.is(await call(1), 1)
+    const before = countPipes()
+    const makers = readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8')
+      .split(' ')
+      .filter((pid) => pid !== '' && readFileSync(`/proc/${pid}/cmdline`, 'utf8').includes('hold()'))
+    t.is(makers.length, 1)
+    process.kill(-Number(makers[0]), 'SIGKILL')
+    for (const body of [2, 3, 4]) t.is(await call(body), body)
+    rmSync(path)
+    for (const _ of [1, 2]) t.regex((await errorOf(t, call())).message, /Cannot start/)
+    await until(() => countPipes() <= before, 'the close of all pipes')
+  },
+)

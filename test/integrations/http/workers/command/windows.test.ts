@@ -43,7 +43,7 @@ test('on Windows, a name is searched in the working directory and then in PATH, 
   for (const [name, file] of Object.entries(cases)) t.is(find([name]).file, file)
 })
 
-test('on Windows, the variables of the command steer the search', (t) => {
+test("on Windows, the command's own environment variables control the executable lookup", (t) => {
   t.is(find(['both'], { PATHEXT: '.CMD;.EXE' }).file, 'C:\\a;b\\both.exe')
   t.is(find(['node'], { PATHEXT: '.CPL' }).file, NODE)
   t.is(find(['npm'], { PATHEXT: undefined }).file, NPM)
@@ -57,7 +57,7 @@ test('on Windows, a missing program, a script and a disguised batch file are ref
   t.throws(() => find(['.\\npm']), { message: /^Cannot run "\.\\npm": it is not an executable file/ })
 })
 
-test('a batch file refuses each argument that cmd.exe could change, and a program takes it', (t) => {
+test('arguments that cmd.exe could alter are refused for a batch file, but accepted for an .exe', (t) => {
   const cases = {
     '%ZMQNET_TOPIC%': 'has a %',
     '50%': 'has a %',
@@ -76,14 +76,14 @@ test('a batch file refuses each argument that cmd.exe could change, and a progra
   }
 })
 
-test('a batch file refuses a command line that is too long, and a % in its own path', (t) => {
+test('a batch file is refused if its command line is too long, or its path contains a %', (t) => {
   t.throws(() => find(['npm', 'x'.repeat(7500)]), { message: /over the limit of 7500 characters/ })
   t.throws(() => find(['100%\\run.cmd']), { message: /the path of the batch file .* has a %.*move the file/ })
   t.like(find(['100%\\run', 'x'.repeat(7500)]), { file: 'C:\\app\\100%\\run.exe' })
   t.like(find(['R&D (x86)!\\run']), { file: 'C:\\app\\R&D (x86)!\\run.cmd' })
 })
 
-test('only a batch file loads cross-spawn, and goes through cmd.exe with each word in quotes', async (t) => {
+test('only a batch file loads cross-spawn and runs through cmd.exe, with each argument quoted', async (t) => {
   const words = ['', 'a b', 'a&b|c>d', '^1.2', '(é)', 'C:\\x', 'a\tb']
   const code = `
     import { createRequire } from 'node:module'

@@ -42,29 +42,32 @@ for (const [what, body, input, options, end] of [
   ['an upload', 1, [LARGE, 'last'], {}, 'last\r\n0\r\n\r\n'],
   ['a spooled upload', 1, [LARGE, 'last'], { spool: 2 * LARGE.length }, 'last'],
 ] as const) {
-  test.serial(`a web server that accepts ${what} first, and reads it then, gets all of it`, async (t) => {
-    let tail = ''
-    let isClosed = false
-    const answer = async (socket: Socket) => {
-      const before = alive.count
-      socket.write(ACCEPTED)
-      await until(() => alive.count >= before + 2, 'the head and the body of the answer')
-      socket.on('data', (piece) => {
-        tail = (tail + piece.subarray(-end.length)).slice(-end.length)
-      })
-      socket.resume().once('close', () => {
-        isClosed = true
-      })
-    }
-    const node = await scene(t, answer, options)
-    const alive = countKeepAlives(node)
-    t.is(textOf(await node.call('work', body, { ...PATIENT, ...(input && { input }) })), 'ok')
-    await until(() => isClosed, 'the end of the request')
-    t.is(tail, end)
-  })
+  test.serial(
+    `a web server that responds 202 before it reads ${what} still receives all of it`,
+    async (t) => {
+      let tail = ''
+      let isClosed = false
+      const answer = async (socket: Socket) => {
+        const before = alive.count
+        socket.write(ACCEPTED)
+        await until(() => alive.count >= before + 2, 'the head and the body of the answer')
+        socket.on('data', (piece) => {
+          tail = (tail + piece.subarray(-end.length)).slice(-end.length)
+        })
+        socket.resume().once('close', () => {
+          isClosed = true
+        })
+      }
+      const node = await scene(t, answer, options)
+      const alive = countKeepAlives(node)
+      t.is(textOf(await node.call('work', body, { ...PATIENT, ...(input && { input }) })), 'ok')
+      await until(() => isClosed, 'the end of the request')
+      t.is(tail, end)
+    },
+  )
 }
 
-test('the answer of a web server counts when it never reads the body', async (t) => {
+test('a call succeeds if the web server responds 200 and never reads the request body', async (t) => {
   for (const how of ['write', 'end'] as const) {
     const node = await scene(t, (socket) => socket[how](ACCEPTED.replace('202', '200')))
     t.is(textOf(await node.call('work', LARGE, PATIENT)), 'ok')
@@ -78,13 +81,13 @@ test('a 202 fails the call when the web server never reads the body', async (t) 
   }
 })
 
-test('a 202 fails the call when the web server closes on a body that has left', async (t) => {
+test('a 202 fails the call if the web server resets the connection with a large body unread', async (t) => {
   const node = await scene(t, (socket) => socket.write(ACCEPTED, () => socket.resetAndDestroy()))
   t.like((await errorOf(t, node.call('work', LARGE.subarray(0, 300_000), PATIENT))).remote, { status: 202 })
   t.is(textOf(await node.call('work', 'one packet', PATIENT)), 'ok')
 })
 
-test('a refusal of a web server does not wait for the rest of an upload', async (t) => {
+test('a 401 from the web server fails the call without waiting for the rest of the upload', async (t) => {
   const node = await scene(t, (socket) => socket.resume().write(ACCEPTED.replace('202', '401')))
   async function* input() {
     yield 'a'
@@ -97,7 +100,7 @@ for (const [what, body] of [
   ['after the request', 1],
   ['during the request', LARGE],
 ] as const) {
-  test(`a reply without a length fails when its connection is reset ${what}, unless it is JSON`, async (t) => {
+  test(`a response without Content-Length fails on a connection reset ${what}, unless it is JSON`, async (t) => {
     let type = 'text/plain'
     const answer = (socket: Socket) =>
       socket.write(`HTTP/1.0 200 OK\r\ncontent-type: ${type}\r\n\r\n[1]\n`, () => socket.resetAndDestroy())
@@ -108,7 +111,7 @@ for (const [what, body] of [
     t.deepEqual(await node.call('work', body, PATIENT), [1])
   })
 
-  test(`a reply without a length is whole when the server closes in order ${what}`, async (t) => {
+  test(`a response without Content-Length is complete if the server closes cleanly ${what}`, async (t) => {
     const node = await scene(t, (socket) => socket.end('HTTP/1.0 200 OK\r\n\r\nok', () => socket.destroy()))
     t.is(textOf(await node.call('work', body, PATIENT)), 'ok')
   })

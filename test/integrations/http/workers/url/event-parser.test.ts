@@ -24,7 +24,7 @@ function read(bytes: Uint8Array, pieceSizes: readonly number[], parser = new Eve
   return found
 }
 
-test('events arrive as they were written, with each kind of line end and in pieces of any size', (t) => {
+test('EventParser parses events with LF, CR or CRLF line endings, from chunks of any size', (t) => {
   const property = fc.property(events, fc.constantFrom('\n', '\r', '\r\n'), sizes, (written, end, cuts) => {
     const lines = written.flatMap(({ name, lines }) => [
       ': a comment',
@@ -40,7 +40,7 @@ test('events arrive as they were written, with each kind of line end and in piec
   t.notThrows(() => fc.assert(property, SEEDED))
 })
 
-test('any bytes give the same events in pieces as in one', (t) => {
+test('EventParser returns the same events for arbitrary bytes, however they are chunked', (t) => {
   const parts = fc.constantFrom('data', 'event', ':', ' ', '\r', '\n', '\xff', '\xc3', '\xa9', '\0')
   const property = fc.property(fc.array(parts, { size: 'medium' }), sizes, (texts, cuts) => {
     const bytes = Buffer.from(texts.join(''), 'latin1')
@@ -49,7 +49,7 @@ test('any bytes give the same events in pieces as in one', (t) => {
   t.notThrows(() => fc.assert(property, SEEDED))
 })
 
-test('an event that is cut anywhere is not given, and is known to be open', (t) => {
+test('EventParser returns nothing for a truncated event, and sets isInEvent', (t) => {
   const bytes = Buffer.from('event: a\ndata: é\n\n')
   for (let length = 1; length < bytes.length; length++) {
     const parser = new EventParser(1000)
@@ -57,7 +57,7 @@ test('an event that is cut anywhere is not given, and is known to be open', (t) 
   }
 })
 
-test('neither one line nor many lines of an event grow beyond the limit', (t) => {
+test('EventParser stops and sets isTooLarge when one line or a whole event exceeds the limit', (t) => {
   for (const text of ['x'.repeat(21), 'data: abc\n'.repeat(6), 'data\n'.repeat(22)]) {
     const parser = new EventParser(20)
     const found = read(Buffer.from(`data: 1\n\n${text}\n\ndata: 2\n\n`), [7], parser)

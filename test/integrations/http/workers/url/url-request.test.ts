@@ -33,7 +33,7 @@ for (const [what, content] of Object.entries({
   'a body': () => ({ headers: {}, body: 1 }),
   'an upload': () => ({ headers: {}, body: undefined, upload: endless() }),
 })) {
-  test(`the early answer of a web server is read, although ${what} cannot be written`, async (t) => {
+  test(`post() reads a web server's early response, even if writing ${what} fails`, async (t) => {
     const head = 'HTTP/1.1 413 Too Large\r\ncontent-length: 7\r\n\r\n'
     const response = await postAfter(t, `${head}too big`, content())
     t.deepEqual([response.statusCode, await text(response)], [413, 'too big'])
@@ -42,7 +42,7 @@ for (const [what, content] of Object.entries({
   })
 }
 
-test('a reset that comes with the last bytes is seen through TLS, and a regular close is none', async (t) => {
+test('over TLS, isReset() is true for a reset right after the last bytes, and false for a clean close', async (t) => {
   // With a shared key, TLS needs no certificate.
   const psk = Buffer.alloc(16, 1)
   const ciphers = 'PSK+HIGH'

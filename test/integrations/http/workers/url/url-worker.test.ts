@@ -38,7 +38,7 @@ async function scene(t: ExecutionContext, listener: RequestListener, options: Ur
   return { alpha, bravo, server, worker, call, stream }
 }
 
-test('JSON is a value and anything else is bytes, to a web server and back', async (t) => {
+test('handleUrl passes JSON as values and anything else as bytes, in both directions', async (t) => {
   const { call, stream } = await scene(t, async (request, response) => {
     response.setHeader('content-type', `${request.headers['content-type']}; charset=utf-8`)
     response.end(await buffer(request))
@@ -49,7 +49,7 @@ test('JSON is a value and anything else is bytes, to a web server and back', asy
   t.is(textOf((await drain(stream(Buffer.from('abc')))).items), 'abc')
 })
 
-test('a web server gets the id and the attempt of a job, and no attempt of a call', async (t) => {
+test('the web server gets zmqnet-id for jobs and calls, and zmqnet-attempt only for jobs', async (t) => {
   const { alpha, call } = await scene(t, ({ headers }, response) => {
     response.writeHead(200, JSON_TYPE).end(JSON.stringify([headers['zmqnet-id'], headers['zmqnet-attempt']]))
   })
@@ -58,7 +58,7 @@ test('a web server gets the id and the attempt of a job, and no attempt of a cal
   t.deepEqual(await call(1, { id: 'c' }), ['c', null])
 })
 
-test('each bad answer of a web server is a clear error, and frees the place', async (t) => {
+test('each bad HTTP response fails the call with a specific HANDLER_FAILED, and frees the slot', async (t) => {
   const answers: Record<string, RequestListener> = {
     'answered 422: too short$': (_, response) =>
       response.writeHead(422).end('{"error":{"message":"too short","code":"SHORT"}}'),
@@ -84,7 +84,7 @@ test('each bad answer of a web server is a clear error, and frees the place', as
   t.is(runs, Object.keys(answers).length)
 })
 
-test('an event stream is complete only after "end" or the last chunk', async (t) => {
+test('an SSE response is complete only after an "end" event or the final HTTP chunk', async (t) => {
   const { stream } = await scene(t, async (request, response) => {
     const { tail, how } = JSON.parse(await text(request))
     if (how === 'plain') response.removeHeader('transfer-encoding')
@@ -109,7 +109,7 @@ test('an event stream is complete only after "end" or the last chunk', async (t)
   }
 })
 
-test('a reader that leaves ends the request to a silent web server', async (t) => {
+test('breaking out of a stream closes the HTTP request, even while the web server sends nothing', async (t) => {
   let closed = 0
   const { stream } = await scene(t, (_, response) => {
     response.on('close', () => closed++)
@@ -121,7 +121,7 @@ test('a reader that leaves ends the request to a silent web server', async (t) =
   }
 })
 
-test('an upload is the body of the request, and a broken one does not look whole', async (t) => {
+test('an upload is sent as the request body, and a failed upload aborts the request', async (t) => {
   const ends: string[] = []
   const { call } = await scene(t, (request, response) => {
     ends.push('begun')
@@ -154,7 +154,7 @@ test('a verb is offered only while its web server accepts connections', async (t
   t.is((await errorOf(t, alpha.call('work', 1, { wait: 1 }))).code, 'NO_PROVIDER')
 })
 
-test('an onChange that rejects is reported, and the verb is still offered', async (t) => {
+test('a rejection from onChange emits handler:failed, and the verb is still offered', async (t) => {
   const [{ alpha }, [port]] = await Promise.all([startMesh(t, ['alpha']), freePorts(1)])
   const failures = []
   alpha.on('handler:failed', ({ error }) => failures.push(error.message))
@@ -165,7 +165,7 @@ test('an onChange that rejects is reported, and the verb is still offered', asyn
   t.is(await alpha.call('work', 1, PATIENT), undefined)
 })
 
-test('a call whose connection is refused has not run, and moves on', async (t) => {
+test('a call fails over to another worker if the web server refuses the connection', async (t) => {
   const { alpha, bravo, server, call } = await scene(t, (_, response) => response.end('bravo'))
   t.is(textOf(await call()), 'bravo')
   // The server ends when the call is already at bravo, so no probe can be first.
@@ -177,7 +177,7 @@ test('a call whose connection is refused has not run, and moves on', async (t) =
   t.is(await call(), 'alpha')
 })
 
-test('wrong arguments of handleUrl are refused at once, also while the server is down', async (t) => {
+test('handleUrl rejects invalid arguments with INVALID_ARGUMENT, even while the web server is down', async (t) => {
   const [{ alpha }, [port]] = await Promise.all([startMesh(t, ['alpha']), freePorts(1)])
   const url = `http://127.0.0.1:${port}`
   const wrong = [
@@ -193,7 +193,7 @@ test('wrong arguments of handleUrl are refused at once, also while the server is
   for (const args of wrong) t.is((await errorOf(t, handleUrl(alpha, ...args))).code, 'INVALID_ARGUMENT')
 })
 
-test('V16: after a 503 or a broken connection, only an idempotent call is repeated', async (t) => {
+test('V16: after a 503 or a broken connection, only an idempotent call is retried', async (t) => {
   const faults: Record<string, RequestListener> = {
     loading: (_, response) => response.writeHead(503).end(),
     dead: (request) => request.socket.destroy(),
@@ -214,7 +214,7 @@ test('V16: after a 503 or a broken connection, only an idempotent call is repeat
   t.like(await errorOf(t, call('wrong', { idempotent: true })), { remote: { status: 404 } })
 })
 
-test('an answer that switches protocols fails the call, and frees its slot', async (t) => {
+test('a 101 Switching Protocols response fails the call, and frees its slot', async (t) => {
   const { call } = await scene(t, (_, response) =>
     response.writeHead(101, { connection: 'upgrade', upgrade: 'websocket' }).end(),
   )
@@ -222,7 +222,7 @@ test('an answer that switches protocols fails the call, and frees its slot', asy
     t.like(await errorOf(t, call(body)), { code: 'HANDLER_FAILED', remote: { status: 101 } })
 })
 
-test('comments and parts of a reply keep a stream alive', async (t) => {
+test('response headers, SSE comments and partial bodies act as keep-alives for a stream', async (t) => {
   const { bravo, stream } = await scene(t, async (request, response) => {
     const [type, part, rest] = JSON.parse(await text(request))
     const before = alive.count
@@ -237,7 +237,7 @@ test('comments and parts of a reply keep a stream alive', async (t) => {
   t.deepEqual(await drain(stream(['application/json', ' ', '2'])), { items: [2] })
 })
 
-test('integers keep their digits, to a web server and back, and JSON past the limits is refused', async (t) => {
+test('handleUrl preserves 64-bit integers both ways, and fails with TOO_LARGE on too deeply nested JSON', async (t) => {
   const { call, stream } = await scene(t, async (request, response) => {
     const got = await text(request)
     if (request.headers.accept?.includes('event'))
@@ -250,7 +250,7 @@ test('integers keep their digits, to a web server and back, and JSON past the li
   t.like((await errorOf(t, call(Buffer.alloc(9999, '[')))).remote, { code: 'TOO_LARGE' })
 })
 
-test('a reply is unpacked within its limit, and may be empty or in Latin-1', async (t) => {
+test('a response is decompressed up to maxReply, and may be empty or in Latin-1', async (t) => {
   const answers = {
     gzip: [gzipSync('1'), 'gzip'],
     twice: [brotliCompressSync(deflateSync('1')), 'deflate, BR'],
@@ -276,7 +276,7 @@ test('a reply is unpacked within its limit, and may be empty or in Latin-1', asy
     t.regex((await errorOf(t, call(name))).message, expected)
 })
 
-test('a reply in an encoding that cannot be unpacked is bytes, unless it is JSON', async (t) => {
+test('a response with an unsupported Content-Encoding is returned as bytes, but fails if it is JSON', async (t) => {
   const { call } = await scene(t, async (request, response) => {
     const type = JSON.parse(await text(request))
     response.writeHead(200, { 'content-type': type, 'content-encoding': 'br, br, br, zstd' }).end('packed')
@@ -300,7 +300,7 @@ test('with keepAlive, a server of node:http reads the whole body after its 202',
   t.pass()
 })
 
-test('a web server gets only the listed headers of a call, and its type', async (t) => {
+test('the web server gets only the call headers in passHeaders, plus the content type', async (t) => {
   const listener: RequestListener = async (request, response) => {
     const { 'x-user': user, cookie, 'content-type': type } = request.headers
     response.end(`${user} ${cookie} ${type} ${await text(request)}`)
@@ -316,7 +316,7 @@ test('a web server gets only the listed headers of a call, and its type', async 
   t.is(remote?.status, 400)
 })
 
-test('with "lines", each line of a web server is an item as soon as it is whole', async (t) => {
+test('with "lines", each line of the response is a stream item as soon as it is complete', async (t) => {
   const items: unknown[] = []
   const listener: RequestListener = async (request, response) => {
     const bytes = Buffer.from('{"a":1}\r\n\n"é"\nplain\r\n[2]')
@@ -331,7 +331,7 @@ test('with "lines", each line of a web server is an item as soon as it is whole'
   t.regex((await drain(stream('long'))).error?.message ?? '', /A line of .* more than 100 bytes/)
 })
 
-test('with "spool", an upload has a length, and one that breaks or is too large is never sent', async (t) => {
+test('with "spool", an upload gets a Content-Length, and a failed or oversized one is never sent', async (t) => {
   let requests = 0
   const listener: RequestListener = async (request, response) => {
     requests += 1
@@ -350,7 +350,7 @@ test('with "spool", an upload has a length, and one that breaks or is too large 
   t.is(requests, 2)
 })
 
-test('a web server whose backlog is full stays offered, and gets all calls when it has room', async (t) => {
+test("a verb stays offered while the web server's accept backlog is full, and all calls succeed later", async (t) => {
   if (skipsWithout(t, 'dropped SYN')) return
   // Its thread accepts no connection until the gate opens.
   const gate = new Int32Array(new SharedArrayBuffer(4))
