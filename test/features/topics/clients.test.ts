@@ -19,7 +19,7 @@ import {
 import { secureFiles } from '../../support/secure-mesh.ts'
 import { TcpProxy } from '../../support/tcp-proxy.ts'
 
-test('T5: a client publishes and ends, and a later subscriber still gets the value', async (t) => {
+test('T5: a value that a client published before it closed reaches a later subscriber with history: 1', async (t) => {
   const mesh = await startMesh(t, ['alpha', 'bravo'])
   const first = await startClient(t, 'alpha', { peers: mesh.peers })
   t.like(await first.publish('site/a', { on: true }), { seq: 1, ok: true })
@@ -59,7 +59,7 @@ test('T5: a client gets each message once and in order, also when its link break
   await sim.settle(client.close())
 })
 
-test('T5: clients with one invitation have the same name, and each gets what it subscribes to', async (t) => {
+test("T5: clients that share an invitation and a name each get only their own subscription's messages", async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1, secure: true })
   const values: Record<string, unknown[]> = { x: [], y: [] }
   for (const [topic, got] of Object.entries(values)) {
@@ -113,7 +113,7 @@ test('T5: a client gets the next message when its handler throws, and the error 
   )
 })
 
-test('T5: a client gets every value that a node can publish: nested, large, binary or none', async (t) => {
+test('T5: a client gets nested, binary and undefined values, and large ones arrive or are reported as gaps', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const client = await sim.client('alpha')
   const nested = Array.from({ length: 31 }).reduce<unknown>((inner) => [inner], 1)
@@ -140,7 +140,7 @@ test('T5: a client gets every value that a node can publish: nested, large, bina
   t.is(values.at(-1), 'last')
 })
 
-test('T5: a subscription of a client outlives its node, and a gap says so', async (t) => {
+test('T5: a client\'s subscription survives restarts of its node, and reports an "interrupted" gap for each', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const client = await sim.client('alpha')
   const gaps: Gap[] = []
@@ -158,7 +158,7 @@ test('T5: a subscription of a client outlives its node, and a gap says so', asyn
   t.like(await sim.settle(first), { done: false, value: { value: 1 } })
 })
 
-test('T5: a subscription of a revoked client ends with an error, or with a line in its log', async (t) => {
+test("T5: a revoked client's subscription iterator rejects with REFUSED, and handler subscriptions log their end", async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1, secure: true })
   const client = await sim.client('alpha')
   const messages = await sim.settle(client.subscribe('x'))
@@ -190,7 +190,7 @@ test('T5: a client gets everything also when its handler takes minutes', async (
   t.deepEqual(got, [1, 2, 3])
 })
 
-test('a client gets the same errors as a node, and its mistakes are no errors of the node', async (t) => {
+test("a client's invalid topic or filter rejects with INVALID_ARGUMENT, without handler:failed on its node", async (t) => {
   const peers = await peersOf(['alpha'])
   const node = await startNode(t, { name: 'alpha', peers })
   const failures: unknown[] = []
@@ -207,7 +207,7 @@ test('a client gets the same errors as a node, and its mistakes are no errors of
   t.deepEqual(failures, [])
 })
 
-test('T5: a client publishes and subscribes only with the words for it in its invitation', async (t) => {
+test("T5: a client's publish() and subscribe() reject with NOT_ALLOWED unless its invitation allows them", async (t) => {
   const { authority, peers, invite } = await secureFiles(t, ['alpha'])
   await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })
   const start = (name: string, allow: string[]) =>
@@ -222,7 +222,7 @@ test('T5: a client publishes and subscribes only with the words for it in its in
   t.is((await errorOf(t, screen.publish('x', 1))).code, 'NOT_ALLOWED')
 })
 
-test('T5: a client that closes without a connection reports a gap', async (t) => {
+test('T5: a client that closes while disconnected reports a "closed" gap', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const client = await sim.client('alpha')
   const gaps: Gap[] = []
@@ -233,7 +233,7 @@ test('T5: a client that closes without a connection reports a gap', async (t) =>
   t.deepEqual(gaps, [{ from: 'alpha', reason: 'closed' }])
 })
 
-test('T5: the first message with "until" at a node is not overtaken on other topics', async (t) => {
+test('T5: a client\'s first publish() with "until" is not overtaken by its next one on another topic', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const client = await sim.client('alpha')
   const values: string[] = []
@@ -245,7 +245,7 @@ test('T5: the first message with "until" at a node is not overtaken on other top
 })
 
 for (const retained of [false, true]) {
-  test(`T5: a signal ends subscribe() while no node is reachable (retained: ${retained})`, async (t) => {
+  test(`T5: an abort signal rejects subscribe() with ABORTED while no node is reachable (retained: ${retained})`, async (t) => {
     await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
     sim.crash('alpha')
     const client = await sim.client({ seeds: ['alpha'] })
@@ -266,7 +266,7 @@ for (const retained of [false, true]) {
   })
 }
 
-test('T5: a client that only subscribes, and cannot move, replaces a half-open connection', async (t) => {
+test('T5: a subscribe-only client with no node to fail over to replaces a half-open connection', async (t) => {
   const peers = { ...(await peersOf(['alpha'])), tickMs: 50 }
   const alpha = await startNode(t, { name: 'alpha', peers, sockets: 'libzmq' })
   const proxy = await TcpProxy.start(t, portOf(peers, 'alpha'))
@@ -280,7 +280,7 @@ test('T5: a client that only subscribes, and cannot move, replaces a half-open c
   t.deepEqual(values, [1])
 })
 
-test('T5: a client that cannot move loses nothing when it replaces its link to a hung node', async (t) => {
+test('T5: a client with no node to fail over to loses no message when it reconnects to a stalled node', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const client = await sim.client('alpha')
   const got: unknown[] = []
@@ -294,7 +294,7 @@ test('T5: a client that cannot move loses nothing when it replaces its link to a
   t.deepEqual(got, [1, 2])
 })
 
-test('a node and a client warn of the wildcards of other systems, and take them as text', async (t) => {
+test('subscribe() on a node or client warns of a "*" wildcard, and matches it literally', async (t) => {
   const peers = await peersOf(['alpha'])
   const logs = [new LogLines(), new LogLines()]
   const alpha = await startNode(t, { name: 'alpha', peers, log: logs[0] })

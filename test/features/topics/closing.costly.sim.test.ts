@@ -23,15 +23,15 @@ async function scene(t) {
 
 const WAYS = {
   'at once': async (node) => await node.close(DRAIN),
-  'as its result': (node) => node.close(DRAIN),
-  'after something else': async (node, sim) => {
+  'by returning it': (node) => node.close(DRAIN),
+  'after other awaits': async (node, sim) => {
     await sim.sleep(STEP_MS)
     await node.call('echo', 1, { to: 'a' }).catch(() => {})
     await node.close(DRAIN)
   },
-  'in a chain': (node, sim) => sim.sleep(STEP_MS).then(() => node.close(DRAIN).finally(() => {})),
-  'among other promises': (node, sim) => Promise.all([sim.sleep(STEP_MS), node.close(DRAIN)]),
-  'later than it called it': async (node, sim) => {
+  'in a promise chain': (node, sim) => sim.sleep(STEP_MS).then(() => node.close(DRAIN).finally(() => {})),
+  'in Promise.all()': (node, sim) => Promise.all([sim.sleep(STEP_MS), node.close(DRAIN)]),
+  'some time after calling it': async (node, sim) => {
     const closed = node.close(DRAIN)
     await sim.sleep(STEP_MS)
     await closed
@@ -48,7 +48,7 @@ for (const [way, close] of Object.entries(WAYS)) {
   })
 }
 
-test('E2: close() in a topic handler waits for the others, and reports what was behind it', async (t) => {
+test('E2: close() in a topic handler waits for other handlers, and reports its own queued messages as a gap', async (t) => {
   const { sim, node, publish, log } = await scene(t)
   const handle = async (value) => {
     await sim.sleep(value === 'work' ? WORK_MS : STEP_MS)
@@ -82,7 +82,7 @@ test('E2: close() waits for a topic handler that does not await it', async (t) =
   }
 })
 
-test('E2: a topic handler may await a close() that has begun outside', async (t) => {
+test('E2: a topic handler can await a close() that was started elsewhere, without a deadlock', async (t) => {
   const { sim, node, publish } = await scene(t)
   await sim.settle(node.subscribe('stop', () => sim.sleep(STEP_MS).then(() => node.close())))
   await publish('stop')
@@ -90,7 +90,7 @@ test('E2: a topic handler may await a close() that has begun outside', async (t)
   await t.notThrowsAsync(sim.settle(node.close(DRAIN), SOON_MS))
 })
 
-test('E2: close() does not wait for the loop that awaits it', async (t) => {
+test('E2: close() does not wait for the for-await subscription loop that awaits it', async (t) => {
   const { sim, node, publish } = await scene(t)
   const messages = await sim.settle(node.subscribe('stop'))
   await publish('stop', 'stop')
@@ -101,7 +101,7 @@ test('E2: close() does not wait for the loop that awaits it', async (t) => {
 })
 
 for (const reader of ['handler', 'loop']) {
-  test(`E2: close() does not wait for the ${reader} of a group that awaits it, also at a client`, async (t) => {
+  test(`E2: close() on a node or client does not wait for the group subscription's ${reader} that awaits it`, async (t) => {
     for (const isClient of [false, true]) {
       const { sim, node, publish, log } = await scene(t)
       const party = isClient ? await sim.client('b') : node
@@ -122,7 +122,7 @@ for (const reader of ['handler', 'loop']) {
   })
 }
 
-test('E2: close() after one loop waits for another loop of the same function', async (t) => {
+test('E2: close() after one for-await loop waits for another loop that runs in the same function', async (t) => {
   const { sim, node, publish, log } = await scene(t)
   const loop = async (filter) => {
     for await (const { value } of await node.subscribe(filter)) {
@@ -139,7 +139,7 @@ test('E2: close() after one loop waits for another loop of the same function', a
   t.deepEqual(log, ['work', 'closed'])
 })
 
-test('E2: close() does not wait for iterators that nobody reads, also of clients', async (t) => {
+test('E2: close() does not wait for unread subscription iterators, including those of clients', async (t) => {
   const { sim, node, publish, log } = await scene(t)
   await sim.settle(node.subscribe('news', { onGap: (gap) => log.push(gap) }))
   await sim.settle((await sim.client('b')).subscribe('news', { onGap() {} }))
@@ -149,7 +149,7 @@ test('E2: close() does not wait for iterators that nobody reads, also of clients
   t.like(log, [{ reason: 'closed', last: 3 }])
 })
 
-test('E2: close() waits for a loop that begins just after it', async (t) => {
+test('E2: close() waits for a for-await subscription loop that starts just after the call', async (t) => {
   const { sim, node, publish, log } = await scene(t)
   const messages = await sim.settle(node.subscribe('news'))
   await publish('news', 'news', 'news')
@@ -190,7 +190,7 @@ const CONSOLES = {
 }
 
 for (const [what, make] of Object.entries(CONSOLES)) {
-  test(`E2: close() waits for a loop when another run of its function ${what}`, async (t) => {
+  test(`E2: close() waits for a for-await loop when another call of the same function ${what}`, async (t) => {
     for (const isClient of [false, true]) {
       const { sim, node, publish, log } = await scene(t)
       const party = isClient ? await sim.client('b') : node
@@ -209,7 +209,7 @@ for (const [what, make] of Object.entries(CONSOLES)) {
   })
 }
 
-test('E2: close() does not wait for a loop that awaits it through a second run of its function', async (t) => {
+test('E2: close() does not wait for a for-await loop that awaits it through a recursive call', async (t) => {
   const { sim, node, publish } = await scene(t)
   const messages = await sim.settle(node.subscribe('commands'))
   const command = async (name) => {
@@ -256,7 +256,7 @@ test('T7: a closing publisher waits within its drain for a seed that it has not 
   t.deepEqual(values, [1])
 })
 
-test('a subscription that begins while its publisher closes gets no gap publisher-gone', async (t) => {
+test('a subscription that starts while its publisher closes gets no "publisher-gone" gap', async (t) => {
   for (let afterMs = 0; afterMs <= 30; afterMs += 5) {
     const sim = await simulate({ seed: 1, nodes: ['a', 'b', 'c'], network: { delayMs: [5, 5] } })
     t.teardown(() => sim.close())
@@ -271,7 +271,7 @@ test('a subscription that begins while its publisher closes gets no gap publishe
   }
 })
 
-test('M1: a short-lived publisher that starts again and again under one name loses nothing', async (t) => {
+test('M1: a short-lived publisher that restarts repeatedly under the same name loses no message', async (t) => {
   const sim = await simulate({ seed: 1, nodes: ['s', 'a', 'b'], seeds: ['s'], network: { delayMs: [5, 20] } })
   t.teardown(() => sim.close())
   await sim.run(1000)
@@ -287,7 +287,7 @@ test('M1: a short-lived publisher that starts again and again under one name los
   t.deepEqual(values, numbers)
 })
 
-test('a subscription gets no gap publisher-gone for an earlier publisher that only a keeper knows', async (t) => {
+test('a new subscription gets no "publisher-gone" gap for a past publisher that only a keepFor() node knows', async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['a', 'b', 'keeper'] })
   sim.node('keeper').keepFor('t')
   await sim.run(1000)

@@ -27,6 +27,6 @@ async function typed(node: Node<Contract>, untyped: Node): Promise<void> {
   await untyped.subscribe('#', (value) => value.anything)
 }
 
-test('a contract gives the types of topics', (t) => {
+test('the contract type checks the topics and values of publish() and subscribe() at compile time', (t) => {
   t.is(typeof typed, 'function')
 })

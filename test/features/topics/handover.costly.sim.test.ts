@@ -58,7 +58,7 @@ const ABSENCES = {
 }
 
 for (const [absence, begin] of Object.entries(ABSENCES)) {
-  test(`T21: a subscriber or worker that ${absence} gets the messages of scripts, without a gap`, async (t) => {
+  test(`T21: a subscriber or worker that ${absence} gets the messages of short-lived publishers, without a gap`, async (t) => {
     for (const reading of [{}, { group: 'g' }]) {
       const { sim, got, script, warnings } = await scene(t, { reading, secure: 'group' in reading })
       await script([0])
@@ -75,7 +75,7 @@ for (const [absence, begin] of Object.entries(ABSENCES)) {
   })
 }
 
-test('T22: a taker waits for a subscriber that is frozen for minutes', async (t) => {
+test('T22: a handover receiver keeps messages for a subscriber that is frozen for minutes', async (t) => {
   const { sim, got, script } = await scene(t)
   sim.pause('reader')
   await sim.run(3000)
@@ -86,7 +86,7 @@ test('T22: a taker waits for a subscriber that is frozen for minutes', async (t)
   t.deepEqual(got, [1])
 })
 
-test('T22: a member that has started inside a partition gets what a script has published', async (t) => {
+test("T22: a subscriber that started inside a partition later gets a closed publisher's message", async (t) => {
   const { sim, listen, start, script } = await scene(t)
   await start('late')
   await sim.stop('late')
@@ -101,7 +101,7 @@ test('T22: a member that has started inside a partition gets what a script has p
   t.deepEqual(got, [1])
 })
 
-test('T22: a large handover that all have confirmed shrinks, and an unknown member gets a gap', async (t) => {
+test('T22: a large handover shrinks once all known subscribers confirm, and an unknown one gets an "evicted" gap', async (t) => {
   const { sim, got, listen, start, script } = await scene(t)
   await start('late')
   await sim.stop('late')
@@ -117,7 +117,7 @@ test('T22: a large handover that all have confirmed shrinks, and an unknown memb
   t.deepEqual([got.length, late.slice(0, 2)], [2, [1, 'evicted 2-2']])
 })
 
-test('T22: the end mark reaches a subscriber that was cut off while its publisher closed', async (t) => {
+test('T22: a subscriber that was partitioned while its publisher closed gracefully gets no gap', async (t) => {
   const { sim, got, start, script } = await scene(t)
   await start('script')
   await sim.settle(sim.node('script').publish('t', 1))
@@ -141,7 +141,7 @@ test('T22: a later subscription gets neither a message that was handed over, nor
   t.deepEqual([got, later.flat()], [[1, 2], []])
 })
 
-test('T22: a taker that is also a keeper still gives its history', async (t) => {
+test('T22: a handover receiver that also uses keepFor() still serves the messages as history', async (t) => {
   const { sim, listen, script } = await scene(t)
   sim.node('hub').keepFor('t')
   await script([1, 2])
@@ -150,7 +150,7 @@ test('T22: a taker that is also a keeper still gives its history', async (t) => 
   t.deepEqual(later, [1, 2])
 })
 
-test('T22: what has expired or was not kept is a gap with numbers', async (t) => {
+test('T22: messages that expired or were evicted around a handover are a gap with their sequence numbers', async (t) => {
   for (const [options, expected] of [
     [{ expiry: 3000 }, ['expired 1-3']],
     [{ keep: 1 }, ['evicted 1-2', 3]],
@@ -183,7 +183,7 @@ for (const fault of ['stall', 'pause']) {
   })
 }
 
-test('T21: a taker that closes passes on what it holds, through a rolling restart', async (t) => {
+test('T21: a closing handover receiver passes its messages on, so that they survive a rolling restart', async (t) => {
   const { sim, got, script, warnings } = await scene(t, { hubs: ['hub', 'second'] })
   sim.pause('reader')
   await sim.run(3000)
@@ -203,7 +203,7 @@ test('T21: a taker that closes passes on what it holds, through a rolling restar
   t.deepEqual([got.length, warnings()], [13, []])
 })
 
-test('T21: a script that has taken a handover passes it on, or warns of the seed that is silent', async (t) => {
+test('T21: a short-lived handover receiver passes the messages on, or warns of the unresponsive seed', async (t) => {
   for (const isSeedBack of [true, false]) {
     const { sim, got, start, script, warnings } = await scene(t)
     sim.pause('reader')
@@ -222,7 +222,7 @@ test('T21: a script that has taken a handover passes it on, or warns of the seed
   }
 })
 
-test('T22: a handover that has waited at a busy taker is not for a subscription of that time', async (t) => {
+test('T22: a handover delayed at a stalled receiver does not reach a subscription that began meanwhile', async (t) => {
   const { sim, listen, start, script } = await scene(t)
   const host = hostOf(await start('script').then(() => sim.node('script')))
   const { call } = host
@@ -237,7 +237,7 @@ test('T22: a handover that has waited at a busy taker is not for a subscription 
   t.deepEqual(later, [])
 })
 
-test('T21: the only member that could take a handover has the whole drain for it', async (t) => {
+test('T21: the only possible handover receiver gets the whole drain time to answer', async (t) => {
   const { sim, start, script, warnings } = await scene(t)
   sim.pause('reader')
   await sim.run(3000)
@@ -278,17 +278,17 @@ async function closeAfterUsedDrain(t, { verb, stallMs, drain }) {
 }
 
 for (const verb of [OFFER, HANDOVER]) {
-  test(`T21: a receiver has 1 s to answer ${verb}, although a handler has used up the drain`, async (t) => {
+  test(`T21: a handover receiver has 1 s to answer ${verb}, even if a handler used up the drain`, async (t) => {
     const { got, warnings } = await closeAfterUsedDrain(t, { verb, stallMs: 900 })
     t.deepEqual([got, warnings], [[1], []])
   })
 
-  test(`E7: a node warns while an unanswered ${verb} outlasts the drain`, async (t) => {
+  test(`E7: a closing node logs that it is still handing over when an unanswered ${verb} outlasts the drain`, async (t) => {
     t.like(await closeAfterUsedDrain(t, { verb, stallMs: 8000 }), { isOvertimeLogged: true })
     t.like(await closeAfterUsedDrain(t, { verb, stallMs: 300 }), { isOvertimeLogged: false })
   })
 
-  test(`T21: close() waits for ${verb} no longer than 1 s, or than a shorter drain`, async (t) => {
+  test(`T21: after the drain, close() waits for ${verb} at most 1 s, or less with a shorter drain`, async (t) => {
     for (const [drain, limitMs] of [
       [100, 250],
       [1000, 2050],
@@ -301,7 +301,7 @@ for (const verb of [OFFER, HANDOVER]) {
   })
 }
 
-test('T21: a slow taker gets all pages, also beside a script that closes and beyond the drain', async (t) => {
+test('T21: a slow handover receiver gets all pages, even past the drain and while another node closes', async (t) => {
   const { sim, got, start, script, warnings } = await scene(t)
   sim.pause('reader')
   for (const name of ['script', 'other']) await start(name)
@@ -319,13 +319,13 @@ test('T21: a slow taker gets all pages, also beside a script that closes and bey
   t.deepEqual([got.filter(Buffer.isBuffer).length, warnings()], [3, []])
 })
 
-test('T21: a script whose handover is taken does not wait long for a member that never greets', async (t) => {
+test('T21: after a successful handover, close() does not wait long for a peer that never completes a handshake', async (t) => {
   const { sim, script } = await scene(t)
   sim.pause('reader')
   t.true((await script([1])) < 500)
 })
 
-test('T21: a stall of the closing node does not use up its handover', async (t) => {
+test('T21: a stall of the closing node does not make its handover time out', async (t) => {
   for (const fault of ['stall', 'pause'])
     for (const afterMs of [0, 2, 5, 10, 20]) {
       const { sim, got, start, warnings } = await scene(t)
@@ -342,7 +342,7 @@ test('T21: a stall of the closing node does not use up its handover', async (t) 
     }
 })
 
-test('T22: a taker warns when a subscriber or the last holder of a group ends without the messages', async (t) => {
+test("T22: a handover receiver warns when a subscriber or a group's last replica is lost without the messages", async (t) => {
   const crash = (sim) => sim.crash('reader')
   const worker = { group: 'g' }
   for (const [way, count, { reading = worker, before = () => {}, after = crash }] of [
@@ -371,7 +371,7 @@ test('T22: a taker warns when a subscriber or the last holder of a group ends wi
   }
 })
 
-test('T3: a subscriber waits for a late taker, also beside a keeper and while it computes', async (t) => {
+test('T3: a subscriber waits for a late handover receiver instead of reporting a gap, even across its own stall', async (t) => {
   const { sim, got, start, script } = await scene(t, { hubs: ['hub', 'keeper'] })
   sim.node('keeper').keepFor('other')
   const host = hostOf(await start('script').then(() => sim.node('script')))
@@ -392,7 +392,7 @@ test('T3: a subscriber waits for a late taker, also beside a keeper and while it
   t.deepEqual(got, [1])
 })
 
-test('T21: when all close together, one of them names the member that may lack a message', async (t) => {
+test('T21: when all nodes close together, a warning names the subscriber that may have missed a message', async (t) => {
   for (const afterMs of [0, 10, 20, 40]) {
     const { sim, start, warnings } = await scene(t)
     await start('script')
@@ -406,7 +406,7 @@ test('T21: when all close together, one of them names the member that may lack a
   }
 })
 
-test('T21: a healthy mesh that closes at once, a last node and drain: 0 give no warning', async (t) => {
+test('T21: no lost-message warning is logged when a healthy mesh closes at once, by a last node, or with drain: 0', async (t) => {
   for (const way of ['together', 'last', 'no drain']) {
     const { sim, script, warnings } = await scene(t)
     await script([1])
@@ -421,7 +421,7 @@ test('T21: a healthy mesh that closes at once, a last node and drain: 0 give no 
   }
 })
 
-test('T21: a long-lived publisher on a healthy mesh does not send its history again', async (t) => {
+test('T21: a long-lived publisher in a healthy mesh does not resend its history on close()', async (t) => {
   const { sim, got, start, script } = await scene(t)
   await start('script')
   await sim.run(QUIET_MS)
@@ -432,7 +432,7 @@ test('T21: a long-lived publisher on a healthy mesh does not send its history ag
   t.true((await script([], { drain: 10_000 })) < 500)
 })
 
-test('T22: a full taker refuses the newcomer, which warns, and loses nothing that it has taken', async (t) => {
+test('T22: a full handover receiver refuses a new handover, whose sender warns, and keeps the earlier ones', async (t) => {
   const { sim, got, script, warnings } = await scene(t, { network: { delayMs: [1, 1] } })
   sim.pause('reader')
   await sim.run(3000)
@@ -455,40 +455,43 @@ test('T22: a full taker refuses the newcomer, which warns, and loses nothing tha
   t.deepEqual([got.length, warnings().length], [4, 1])
 })
 
-longTest('T22: two takers bring more publishers than a subscriber remembers, each once', async (t) => {
-  const { sim, got, listen } = await scene(t, { hubs: ['hub', 'second'] })
-  const host = hostOf(await sim.add('giver'))
-  await sim.run(1000)
-  // As many real scripts would take half a minute.
-  const give = (to, values) => {
-    const { now } = host
-    const parts = values.map((value) => {
-      const messages = [{ topic: 't', seq: 1, at: now, expiresAt: 1e9, body: encodeBody(value) }]
-      const streams = [{ topic: 't', last: 1, expired: 0, times: [{ seq: 1, at: now }] }]
-      const publisher = { publisher: 'cron', incarnation: value + 1, holdMs: 60_000 }
-      return partOf({ ...publisher, streams, messages, isLast: true, hasEnded: true }, now)
-    })
-    return sim.settle(host.call(HANDOVER, Page.encode({ sentAt: 0, clock: 0, parts }), { to }))
-  }
-  sim.pause('reader')
-  const values = numbers(1100)
-  t.true(await give('hub', values.slice(0, 1024)))
-  t.false(await give('hub', values.slice(1024)))
-  t.true(await give('second', values.slice(1024)))
-  sim.resume('reader')
-  await sim.runUntil(() => got.length === values.length)
-  await sim.run(1000)
-  await give('second', [1100])
-  await sim.run(1000)
-  await listen('reader')
-  await sim.run(3000)
-  t.deepEqual(
-    got.toSorted((one, other) => one - other),
-    numbers(1101),
-  )
-})
+longTest(
+  'T22: a subscriber gets each message once when two receivers hold handovers of 1,100 publishers',
+  async (t) => {
+    const { sim, got, listen } = await scene(t, { hubs: ['hub', 'second'] })
+    const host = hostOf(await sim.add('giver'))
+    await sim.run(1000)
+    // As many real scripts would take half a minute.
+    const give = (to, values) => {
+      const { now } = host
+      const parts = values.map((value) => {
+        const messages = [{ topic: 't', seq: 1, at: now, expiresAt: 1e9, body: encodeBody(value) }]
+        const streams = [{ topic: 't', last: 1, expired: 0, times: [{ seq: 1, at: now }] }]
+        const publisher = { publisher: 'cron', incarnation: value + 1, holdMs: 60_000 }
+        return partOf({ ...publisher, streams, messages, isLast: true, hasEnded: true }, now)
+      })
+      return sim.settle(host.call(HANDOVER, Page.encode({ sentAt: 0, clock: 0, parts }), { to }))
+    }
+    sim.pause('reader')
+    const values = numbers(1100)
+    t.true(await give('hub', values.slice(0, 1024)))
+    t.false(await give('hub', values.slice(1024)))
+    t.true(await give('second', values.slice(1024)))
+    sim.resume('reader')
+    await sim.runUntil(() => got.length === values.length)
+    await sim.run(1000)
+    await give('second', [1100])
+    await sim.run(1000)
+    await listen('reader')
+    await sim.run(3000)
+    t.deepEqual(
+      got.toSorted((one, other) => one - other),
+      numbers(1101),
+    )
+  },
+)
 
-test('T22: a client cannot hand messages over', async (t) => {
+test('T22: a node rejects a handover request from a client', async (t) => {
   const { sim } = await scene(t, { secure: true })
   const client = await sim.client('hub')
   const host = hostOf(sim.node('reader'))
@@ -497,7 +500,7 @@ test('T22: a client cannot hand messages over', async (t) => {
     await t.throwsAsync(sim.settle(client.call(verb, [0, 0, []], { to: 'hub' })), { message: /zmqnet\./ })
 })
 
-test('a greeting that waits for a busy subscriber is no handler that close() has cut off', async (t) => {
+test('close() logs no warning for a filter exchange that still waits for a stalled subscriber', async (t) => {
   const { sim, got, start } = await scene(t)
   sim.stall('reader', 1000)
   await start('script')
@@ -514,7 +517,7 @@ test('a greeting that waits for a busy subscriber is no handler that close() has
   )
 })
 
-test('a taker does not take a busy subscriber that closes for one that has crashed', async (t) => {
+test('a handover receiver does not warn of lost messages when a stalled subscriber closes gracefully', async (t) => {
   const { sim, script } = await scene(t)
   sim.stall('reader', 5000)
   sim.after(100, () => void script([1]))
@@ -524,7 +527,7 @@ test('a taker does not take a busy subscriber that closes for one that has crash
 })
 
 for (const link of [{ bytesPerSecond: 125_000 }, { bytesPerSecond: 31_250 }, { delayMs: [1200, 1200] }])
-  test(`T21: a handover goes on while its receiver is heard, behind ${JSON.stringify(link)}`, async (t) => {
+  test(`T21: a handover completes over a slow link while its receiver responds: ${JSON.stringify(link)}`, async (t) => {
     const { sim, got, start, script, warnings } = await scene(t)
     await start('script')
     await sim.run(5000)

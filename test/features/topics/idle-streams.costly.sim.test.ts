@@ -50,7 +50,7 @@ for (const [kind, options, declare = longTest] of [
   ['of a group', { group: 'g' }],
   ['of the publisher itself', { by: 'reader', history: 5 }],
 ])
-  declare(`T23: a subscription ${kind} forgets idle streams, and gets nothing twice`, async (t) => {
+  declare(`T23: a subscription ${kind} evicts idle topics, and gets no message twice`, async (t) => {
     const { sim, got, listen, publish, forgotten } = await scene(t, options)
     await sim.run(IDLE_MS)
     t.is(forgotten.count, TOPICS - 100)
@@ -67,7 +67,7 @@ for (const [kind, options, declare = longTest] of [
   })
 
 test.serial(
-  'T23: what a partition has hidden on forgotten and on new topics arrives, or is a gap',
+  'T23: messages published during a partition on idle-evicted or new topics arrive, or are reported as a gap',
   async (t) => {
     const { sim, got, publish } = await scene(t)
     await sim.run(IDLE_MS)
@@ -84,23 +84,26 @@ test.serial(
 
 for (const [absence, begin, end] of [
   ['is frozen', (sim) => sim.pause('reader'), (sim) => sim.resume('reader')],
-  ['computes', (sim) => sim.stall('reader', IDLE_MS), () => {}],
+  ['blocks its event loop', (sim) => sim.stall('reader', IDLE_MS), () => {}],
 ])
-  longTest(`T23: a subscriber that ${absence} for minutes does not take that for silence`, async (t) => {
-    const { sim, got, publish } = await scene(t)
-    await sim.run(30_000)
-    begin(sim)
-    await sim.run(20_000)
-    await publish(149, 'known')
-    await publish('unseen', 'unseen')
-    await sim.run(IDLE_MS - 20_000)
-    end(sim)
-    await sim.run(120_000)
-    t.deepEqual(got.toSorted(), ['known', 'unseen'])
-  })
+  longTest(
+    `T23: a subscriber that ${absence} for minutes still gets the messages published meanwhile`,
+    async (t) => {
+      const { sim, got, publish } = await scene(t)
+      await sim.run(30_000)
+      begin(sim)
+      await sim.run(20_000)
+      await publish(149, 'known')
+      await publish('unseen', 'unseen')
+      await sim.run(IDLE_MS - 20_000)
+      end(sim)
+      await sim.run(120_000)
+      t.deepEqual(got.toSorted(), ['known', 'unseen'])
+    },
+  )
 
 longTest(
-  'T23: a subscription that has forgotten streams is still told when their publisher dies',
+  'T23: a subscription that has evicted idle topics still gets "publisher-gone" when their publisher dies',
   async (t) => {
     const { sim, got } = await scene(t)
     await sim.run(IDLE_MS)
@@ -111,7 +114,7 @@ longTest(
 )
 
 longTest(
-  'T23: a busy topic after a pause repeats nothing, although its log has merged the times',
+  'T23: a burst on a long-idle topic during a partition arrives without duplicates of older messages',
   async (t) => {
     const { sim, got, publish } = await scene(t)
     await publish(149, 'kept', { keep: 1000 })
@@ -126,7 +129,7 @@ longTest(
   },
 )
 
-longTest('T23: a jump of the clock of the subscriber does not make streams idle', async (t) => {
+longTest("T23: a jump of the subscriber's monotonic clock causes no lost or duplicate message", async (t) => {
   const { sim, got, publish } = await scene(t)
   sim.skew('reader', { monotonicJumpMs: 200_000 })
   await sim.run(200_000)

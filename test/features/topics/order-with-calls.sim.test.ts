@@ -35,7 +35,7 @@ async function scene({ isUnread = false } = {}) {
   }
 }
 
-test('T24: a quick handler has a message before it is confirmed, also beside a slow one', async (t) => {
+test('T24: a fast handler runs before its message is acknowledged, even next to a slow handler', async (t) => {
   const { subscribe, publish } = await scene()
   const quick = [await subscribe('price', { ms: 0 }), await subscribe('price', { ms: 0, isAsync: true })]
   const slow = await subscribe('price', { ms: 30 })
@@ -43,7 +43,7 @@ test('T24: a quick handler has a message before it is confirmed, also beside a s
   t.deepEqual([...quick, slow].map(String), ['1,2,3,4', '1,2,3,4', '1,2'])
 })
 
-test('T24: many quick handlers keep that order, however long they take together', async (t) => {
+test('T24: many fast handlers all run before the acknowledgment, however long they take together', async (t) => {
   const { subscribe, publish } = await scene()
   const all = []
   for (let count = 0; count < 40; count += 1) all.push(await subscribe('price', { isAsync: count % 2 === 0 }))
@@ -51,7 +51,7 @@ test('T24: many quick handlers keep that order, however long they take together'
   t.deepEqual([...new Set(all.map(({ length }) => length))], [10])
 })
 
-test('T24: a single stall does not make a handler slow', async (t) => {
+test('T24: one slow invocation does not get a handler classified as slow and deferred', async (t) => {
   const { subscribe, publish } = await scene()
   const got = await subscribe('price')
   await publish('price', 0, 50, 0)
@@ -60,14 +60,14 @@ test('T24: a single stall does not make a handler slow', async (t) => {
   t.is(got.length, 5)
 })
 
-test('T24: quick handlers wait once their flood has kept the sockets unread for 500 ms', async (t) => {
+test('T24: fast handlers are deferred once a flood of messages has kept the sockets unread for 500 ms', async (t) => {
   const { subscribe, publish } = await scene({ isUnread: true })
   const got = await subscribe('sensor')
   for (let count = 0; count < 130; count += 1) await publish('sensor', 4)
   t.is(got.length, 125)
 })
 
-test('T24: a burst goes ahead if it is confirmed, and is a backlog otherwise', async (t) => {
+test('T24: on a busy node, a burst with "until" is handled at once, and one without it is deferred', async (t) => {
   const { mesh, office, subscribe, publish } = await scene()
   const got = await subscribe('sensor')
   await publish('sensor', ...Array(500).fill(0))

@@ -33,7 +33,7 @@ async function mesh(t, nodes = ['a', 'b', 'c'], options = {}) {
   return { sim, a, listen, burst }
 }
 
-test('T11: a burst follows the fastest handler and no keeper, and names who may lose messages', async (t) => {
+test('T11: publish() is paced by the fastest handler, not by a keeper, and lists slow subscribers in "behind"', async (t) => {
   const { sim, listen, burst } = await mesh(t, ['a', 'b', 'c', 'keeper'])
   sim.node('keeper').keepFor('#')
   const [fast, slow] = [await listen('b', 'x', 20), await listen('c', 'x', 200)]
@@ -47,7 +47,7 @@ test('T11: a burst follows the fastest handler and no keeper, and names who may 
   t.true(slow.gaps.length > 0)
 })
 
-test('T11: with "wait", it follows the slowest, also a client or its own node, and "skip" follows none', async (t) => {
+test("T11: whenSlow: 'wait' paces publish() by the slowest subscriber, local or client too, and 'skip' by none", async (t) => {
   for (const slowest of ['a', 'b', 'client']) {
     const { sim, listen, burst } = await mesh(t, ['a', 'b'])
     // Such a client takes longer for one reply than a subscription may be stuck.
@@ -60,7 +60,7 @@ test('T11: with "wait", it follows the slowest, also a client or its own node, a
   }
 })
 
-test('T9: messages with "until" wait rather than evict, also when nobody awaits them one by one', async (t) => {
+test('T9: concurrent publish() calls with "until" wait for buffer space instead of evicting messages', async (t) => {
   const { sim, a, listen } = await mesh(t)
   const seen = await listen('b', 'x', 10)
   const results = await sim.settle(
@@ -71,7 +71,7 @@ test('T9: messages with "until" wait rather than evict, also when nobody awaits 
   t.is(seen.values.length, 500)
 })
 
-test('T11: a burst over many filters waits for their sum', async (t) => {
+test("T11: backpressure on a burst applies to the total backlog of a node's many subscriptions", async (t) => {
   const { sim, listen, burst } = await mesh(t, ['a', 'b'])
   const all = []
   for (let index = 0; index < 30; index += 1) all.push(await listen('b', `x/${index}`, 1000))
@@ -79,7 +79,7 @@ test('T11: a burst over many filters waits for their sum', async (t) => {
   t.true(all.flatMap(({ values }) => values).length > 160)
 })
 
-test('T11: a ring of handlers that await their own publish does not stand still', async (t) => {
+test("T11: a cycle of handlers that each await publish() with whenSlow: 'wait' does not deadlock", async (t) => {
   const { sim, burst } = await mesh(t)
   let arrived = 0
   for (const [name, from, to] of [
@@ -98,7 +98,7 @@ test('T11: a ring of handlers that await their own publish does not stand still'
   await t.notThrowsAsync(sim.runUntil(() => arrived === 100, 120_000))
 })
 
-test('T12: a stuck subscription costs only itself, and holds its publisher for 10 s', async (t) => {
+test('T12: a stuck subscription does not delay other topics, and blocks its publisher for only about 10 s', async (t) => {
   const { sim, burst, listen } = await mesh(t, ['a', 'b'])
   await listen('b', 'x', NEVER)
   const orders = await listen('b', 'orders', 1)
@@ -116,7 +116,7 @@ test('T12: a stuck subscription costs only itself, and holds its publisher for 1
   t.is(orders.values.length, 200)
 })
 
-test('T10: what a subscriber lacks is held for 30 s of its death, unless "keep" says less', async (t) => {
+test('T10: a publisher holds missed messages for 30 s after a subscriber is cut off, unless "keep" is lower', async (t) => {
   for (const [ms, options, expected] of [
     [8000, {}, 1000],
     [40_000, {}, 100],
@@ -134,7 +134,7 @@ test('T10: what a subscriber lacks is held for 30 s of its death, unless "keep" 
   }
 })
 
-test('T10: "until" waits for the mesh, and is not met by a node that does not find it', async (t) => {
+test("T10: until: 'all' waits for discovery, and gives ok: false on a node that cannot reach its mesh", async (t) => {
   const { sim, listen } = await mesh(t, ['a'], { seeds: ['a'] })
   await listen('a', 'x')
   t.like(await sim.settle((await sim.add('b')).publish('x', 1, { until: 'all' })), { ok: true, acked: ['a'] })
@@ -142,7 +142,7 @@ test('T10: "until" waits for the mesh, and is not met by a node that does not fi
   t.like(await sim.settle((await sim.add('c')).publish('x', 1, { until: 'all' })), { ok: false })
 })
 
-test('T13: one publisher keeps its order across topics, audiences and sizes, from the first message on', async (t) => {
+test("T13: one publisher's messages stay in order across topics, subscriber sets and sizes", async (t) => {
   const { sim, a, listen } = await mesh(t)
   await listen('c', 'x/1')
   await a.publish('x/0', 'before')
@@ -158,7 +158,7 @@ test('T13: one publisher keeps its order across topics, audiences and sizes, fro
   )
 })
 
-test('T13: history comes oldest first, also from keepers, and what a limit has cut is a gap', async (t) => {
+test('T13: history arrives oldest first, also from keepers, and messages beyond "keep" are an "evicted" gap', async (t) => {
   const { sim, listen } = await mesh(t)
   sim.node('c').keepFor('door')
   for (const state of ['open', 'ajar', 'shut', 'locked']) {
@@ -177,7 +177,7 @@ test('T13: history comes oldest first, also from keepers, and what a limit has c
   t.like(lamp, { values: ['locked'], gaps: [{ first: 1, last: 2, reason: 'evicted' }] })
 })
 
-test('T14: one more subscription sends one filter', async (t) => {
+test('T14: a new subscription sends only its own filter to peers, not the whole list', async (t) => {
   const { sim, a, listen } = await mesh(t, ['a', 'b'])
   await sim.settle(
     Promise.all(
@@ -194,7 +194,7 @@ test('T14: one more subscription sends one filter', async (t) => {
     t.like(await sim.settle(a.publish(topic, 1, { until: 'all' })), { acked: ['b'] })
 })
 
-test('no handler changes what another one gets, and a thenable is awaited', async (t) => {
+test('a handler that mutates its value affects no other handler, and a returned thenable is awaited', async (t) => {
   const { sim, a } = await mesh(t)
   const seen = []
   // biome-ignore lint/suspicious/noThenProperty: a query of a database library
@@ -207,7 +207,7 @@ test('no handler changes what another one gets, and a thenable is awaited', asyn
   t.deepEqual(seen, Array(6).fill('abcd'))
 })
 
-test('T7: newcomers that publish and close wait for a seed that is late, though they have met each other', async (t) => {
+test('T7: new nodes that publish and close wait for a stalled seed, even after reaching each other', async (t) => {
   const sensors = ['b', 'c']
   const { sim, listen } = await mesh(t, ['a', ...sensors], { seeds: ['a', ...sensors] })
   const seen = await listen('a', 'x')
@@ -223,7 +223,7 @@ test('T7: newcomers that publish and close wait for a seed that is late, though 
   t.deepEqual(seen.values.sort(), sensors)
 })
 
-test('a handler behind the options of subscribe is an error', async (t) => {
+test('subscribe() rejects with INVALID_ARGUMENT if the handler comes after the options', async (t) => {
   const { a } = await mesh(t, ['a'])
   await t.throwsAsync(
     a.subscribe('x', { history: 1 }, () => {}),
@@ -252,7 +252,7 @@ for (const where of ['own node', 'other node', 'client of a', 'client of b']) {
     return { ...parts, messages: await sim.settle(party.subscribe('x')) }
   }
 
-  test(`T11: an iterator that nobody reads sets no pace until its room is full: ${where}`, async (t) => {
+  test(`T11: an unread iterator applies no backpressure until its buffer is full: ${where}`, async (t) => {
     for (const whenSlow of [undefined, 'wait']) {
       const { sim, burst, messages } = await scene(t)
       await sim.settle(burst(150, { whenSlow }), 1000)
@@ -267,7 +267,7 @@ for (const where of ['own node', 'other node', 'client of a', 'client of b']) {
     }
   })
 
-  test(`T11: an iterator sets the pace from its first read on: ${where}`, async (t) => {
+  test(`T11: an iterator applies backpressure to the publisher from its first read on: ${where}`, async (t) => {
     const { sim, burst, messages } = await scene(t)
     const workMs = 50
     let taken = 0
@@ -277,7 +277,7 @@ for (const where of ['own node', 'other node', 'client of a', 'client of b']) {
     t.deepEqual(await sim.settle(reading), upTo(100))
   })
 
-  test(`T11: an iterator that nobody reads does not outrun a handler: ${where}`, async (t) => {
+  test(`T11: an unread iterator does not lift the backpressure of a slow handler: ${where}`, async (t) => {
     for (const reader of ['b', 'c']) {
       const { sim, burst, listen } = await scene(t)
       const seen = await listen(reader, 'x', 50)

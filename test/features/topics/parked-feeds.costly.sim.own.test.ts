@@ -49,48 +49,60 @@ async function scene(t, { by = 'shop', heapBytes = 18e6, history = 0 } = {}) {
 }
 
 for (const by of ['shop', 'reader']) {
-  test.serial(`T25: feeds of silent topics of the ${by} are parked, woken and freed`, async (t) => {
-    const { publish, subscriptions, expectRounds } = await scene(t, { by })
-    t.true(seen.budget.parked > 20_000)
-    await publish({ whenSlow: 'wait' })
-    await expectRounds(1)
-    for (const each of subscriptions) each.close()
-    t.like(seen.budget, { active: 0, parked: 0 })
-  })
+  test.serial(
+    `T25: FeedBudget parks idle per-topic state, wakes it on publish, and frees it on close (publisher: ${by})`,
+    async (t) => {
+      const { publish, subscriptions, expectRounds } = await scene(t, { by })
+      t.true(seen.budget.parked > 20_000)
+      await publish({ whenSlow: 'wait' })
+      await expectRounds(1)
+      for (const each of subscriptions) each.close()
+      t.like(seen.budget, { active: 0, parked: 0 })
+    },
+  )
 
-  test.serial(`T25: slow handlers fetch what their parked feeds missed from the ${by}`, async (t) => {
-    const { sim, state, publish, expectRounds } = await scene(t, { by, history: 1 })
-    state.gate = sim.sleep(3000, 'reader')
-    await publish()
-    await publish()
-    await expectRounds(3)
-  })
+  test.serial(
+    `T25: slow handlers fetch the messages missed while their topic state was parked (publisher: ${by})`,
+    async (t) => {
+      const { sim, state, publish, expectRounds } = await scene(t, { by, history: 1 })
+      state.gate = sim.sleep(3000, 'reader')
+      await publish()
+      await publish()
+      await expectRounds(3)
+    },
+  )
 }
 
-test.serial('T25: parked feeds get what a partition has hidden, also after they were idle', async (t) => {
-  const { sim, publish, expectRounds } = await scene(t)
-  for (const round of [1, 2]) {
-    sim.partition(['shop'], ['reader'])
-    await sim.run(4000)
-    await publish()
-    sim.heal()
-    await expectRounds(round)
-    await sim.run(400_000)
-    t.is(seen.budget.parked, 0)
-  }
-})
+test.serial(
+  'T25: subscriptions with parked topic state get the messages published during a partition',
+  async (t) => {
+    const { sim, publish, expectRounds } = await scene(t)
+    for (const round of [1, 2]) {
+      sim.partition(['shop'], ['reader'])
+      await sim.run(4000)
+      await publish()
+      sim.heal()
+      await expectRounds(round)
+      await sim.run(400_000)
+      t.is(seen.budget.parked, 0)
+    }
+  },
+)
 
-test.serial('T25: each subscription gets one gap when the publisher of its parked feeds dies', async (t) => {
-  const { sim, state } = await scene(t)
-  sim.crash('shop')
-  await sim.run(60_000)
-  t.deepEqual(
-    state.gaps.map(({ reason }) => reason),
-    Array(SUBSCRIPTIONS).fill('publisher-gone'),
-  )
-})
+test.serial(
+  'T25: each subscription with parked topic state gets one "publisher-gone" gap when the publisher dies',
+  async (t) => {
+    const { sim, state } = await scene(t)
+    sim.crash('shop')
+    await sim.run(60_000)
+    t.deepEqual(
+      state.gaps.map(({ reason }) => reason),
+      Array(SUBSCRIPTIONS).fill('publisher-gone'),
+    )
+  },
+)
 
-test.serial('T25: close reports the messages of parked feeds as gaps', async (t) => {
+test.serial('T25: close() reports the undelivered messages of parked topics as gaps', async (t) => {
   const { sim, state, publish } = await scene(t)
   state.gate = new Promise(() => {})
   await publish()
@@ -100,7 +112,7 @@ test.serial('T25: close reports the messages of parked feeds as gaps', async (t)
 })
 
 test.serial(
-  'T25: a client is refused a subscription that could fill the heap, until another ends',
+  "T25: a client's subscribe() that could exhaust the node's heap is rejected until another one closes",
   async (t) => {
     const { sim } = await scene(t, { by: 'reader', heapBytes: 10e6 })
     const client = await sim.client('reader')

@@ -34,7 +34,7 @@ async function change(stateDir, makeWrites) {
   return entries
 }
 
-test('values and clearings are there after a restart, and a damaged one is left out and reported', async (t) => {
+test('persisted retained values and deletions survive a restart, and a damaged one is skipped and reported', async (t) => {
   const folder = temporaryFolder(t)
   const first = await keeper(t, folder)
   const longest = 'ä'.repeat(1024)
@@ -59,7 +59,7 @@ test('values and clearings are there after a restart, and a damaged one is left 
 })
 
 test.serial(
-  'nodes without a fixed name share a folder, where an older value replaces no newer one',
+  'nodes with generated names share a state folder, where an older retained value never replaces a newer one',
   async (t) => {
     const folder = temporaryFolder(t)
     const [slow, fast] = await Promise.all([keeper(t, folder, 'hub-*'), keeper(t, folder, 'hub-*')])
@@ -74,7 +74,7 @@ test.serial(
   },
 )
 
-test('a disk that does not work, or a newer format, confirms nothing, and messages go on', async (t) => {
+test('with an unusable or newer-format state folder, a retained publish() works but reports "unsaved"', async (t) => {
   const [file, newer] = [join(temporaryFolder(t), 'file'), temporaryFolder(t)]
   writeFileSync(file, '')
   await change(newer, () => [{ key: 'format', value: Uint8Array.of(2) }])
@@ -91,7 +91,7 @@ test('a disk that does not work, or a newer format, confirms nothing, and messag
   t.deepEqual(await change(newer, () => []), [])
 })
 
-test('a client needs the permission to subscribe for a retained value', async (t) => {
+test('retained() on a client requires the "subscribe" permission', async (t) => {
   const { peers, invite, authority, folder } = await secureFiles(t, ['a'])
   await startNode(t, { name: 'a', peers, invite: invite('a'), stateDir: folder })
   const clientWith = (word) => {
@@ -104,7 +104,7 @@ test('a client needs the permission to subscribe for a retained value', async (t
   t.regex((await errorOf(t, writer.retained('lamp'))).message, /with "subscribe" in --allow/)
 })
 
-test('values of 4 MiB are there after a restart', async (t) => {
+test('persisted retained values of 4 MiB survive a restart', async (t) => {
   const folder = temporaryFolder(t)
   const first = await keeper(t, folder)
   const values = [1, 2, 3].map((byte) => Buffer.alloc(2 ** 22, byte))
@@ -117,7 +117,7 @@ test('values of 4 MiB are there after a restart', async (t) => {
   for (const value of values) t.true(value.equals(await second.retained(`${value[0]}`)))
 })
 
-test('with a damaged folder, close() names that cause, and advises neither a drain nor a backup', async (t) => {
+test('close() blames unsaved retained values on the damaged folder, and advises neither a drain nor a backup', async (t) => {
   const folder = temporaryFolder(t)
   const first = await keeper(t, folder)
   await first.publish('lamp', 'ON', CONFIRMED)

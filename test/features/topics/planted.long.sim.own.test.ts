@@ -17,7 +17,7 @@ async function failures(): Promise<number> {
   return failed
 }
 
-test('the judge notices a publisher that forgets when it published, and one that counts from 1 again', async (t) => {
+test('the delivery checker detects injected StreamLog bugs: a wrong start position and a sequence reset', async (t) => {
   const { startFor, note } = StreamLog.prototype
   t.is(await failures(), 0)
   StreamLog.prototype.startFor = function () {

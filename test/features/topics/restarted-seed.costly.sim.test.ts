@@ -36,7 +36,7 @@ async function scene(t, { seed = 1, ageMs = 10_000, takes = false } = {}) {
 }
 
 for (const end of ['stop', 'crash']) {
-  test(`T7: a closing publisher awaits the members that return to its seed after a ${end}`, async (t) => {
+  test(`T7: a closing publisher waits for subscribers to reconnect to a seed that restarted after a ${end}`, async (t) => {
     for (let seed = 1; seed <= 5; seed += 1) {
       const { sim, got, runJob } = await scene(t, { seed })
       await sim[end]('s')
@@ -49,14 +49,14 @@ for (const end of ['stop', 'crash']) {
   })
 }
 
-test('T7: a publisher closes at once in a new mesh that has a subscriber, and beside an old seed', async (t) => {
+test('T7: a publisher closes at once in a new mesh that has a subscriber, or if its seed has long been up', async (t) => {
   const { sim, runJob } = await scene(t, { ageMs: 500 })
   t.true((await runJob('t')) < SOON_MS)
   await sim.run(5000)
   t.true((await runJob('unwanted')) < SOON_MS)
 })
 
-test('T7: a publisher warns when its drain ends before the members can be back at its seed', async (t) => {
+test('T7: a publisher warns when its drain ends before subscribers can reconnect to a restarted seed', async (t) => {
   for (const drain of [1000, 5000]) {
     const { sim, runJob } = await scene(t)
     await sim.stop('s')
@@ -67,7 +67,7 @@ test('T7: a publisher warns when its drain ends before the members can be back a
   }
 })
 
-test('T21: a seed that has just restarted takes the messages for the members that return', async (t) => {
+test('T21: a seed that has just restarted accepts a handover for the subscribers that reconnect later', async (t) => {
   const { sim, got, runJob } = await scene(t, { takes: true })
   await sim.stop('s')
   await sim.run(3000)
@@ -95,11 +95,11 @@ async function closeBesideNewSeed(t, { seedStays = false, subscribes = false } =
   return sim.trace.join('\n')
 }
 
-test('T7: a new publisher warns if one seed is silent, and the other closes and has a wrong clock', async (t) => {
+test('T7: a new publisher warns if one seed is unresponsive, and the other closes and has a wrong clock', async (t) => {
   t.regex(await closeBesideNewSeed(t), /job .*may have missed subscribers, because the seed far:7000 did not/)
 })
 
-test('T7: a silent seed causes no warning if a member takes the handover or has subscribed', async (t) => {
+test('T7: an unresponsive seed causes no warning if another member accepts the handover or has subscribed', async (t) => {
   t.notRegex(await closeBesideNewSeed(t, { seedStays: true }), /because the seed /)
   t.notRegex(await closeBesideNewSeed(t, { subscribes: true }), /because the seed /)
 })

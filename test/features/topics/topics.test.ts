@@ -53,7 +53,7 @@ test('a subscriber gets what is published on topics that match, in order', async
   t.deepEqual(seen.values.at(2), [{ celsius: 18 }, 'site/hall/temperature', 'alpha', 1])
 })
 
-test('a late subscriber gets the newest value of each topic, and its age', async (t) => {
+test('a late subscriber with history: 1 gets the newest value of each topic', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   for (let index = 1; index <= 5; index += 1) {
     await alpha.publish('site/a', index)
@@ -73,7 +73,7 @@ test('a late subscriber gets the newest value of each topic, and its age', async
   ])
 })
 
-test('a node gets its own messages, unless it does not want them', async (t) => {
+test('a node receives its own messages, unless it subscribes with self: false', async (t) => {
   const alpha = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha']) })
   const [own, others] = [collector<number>(), collector<number>()]
   await alpha.publish('x', 0)
@@ -106,7 +106,7 @@ test('each of several handlers with overlapping filters is called once, and may 
   t.is(late.values.at(-1), 2)
 })
 
-test('for await reads messages one by one, and ends with its signal, with break, and with the node', async (t) => {
+test('a subscription iterator yields messages in order, and ends on its abort signal, break or close()', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const ending = new AbortController()
   const messages = await bravo.subscribe('x', { signal: ending.signal })
@@ -135,7 +135,7 @@ test('for await reads messages one by one, and ends with its signal, with break,
   t.deepEqual(await end, { done: true, value: undefined })
 })
 
-test('publish says which nodes have the message', async (t) => {
+test('publish() with "until" lists the acknowledging nodes in acked, and gives ok: false if too few', async (t) => {
   const { alpha, bravo, charlie } = await startMesh(t, ['alpha', 'bravo', 'charlie'])
   const seen = collector<number>()
   for (const node of [bravo, charlie]) await node.subscribe('x', seen.add)
@@ -155,7 +155,7 @@ test('publish says which nodes have the message', async (t) => {
   t.true(hasTurned, 'a loop that waits for the first subscriber lets others run')
 })
 
-test('a loop that publishes much and waits for it leaves time for others in each round', async (t) => {
+test("a loop that awaits publish() with until: 'all' yields to the event loop in each iteration", async (t) => {
   const alpha = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha']) })
   let turns = 0
   const count = (): void => {
@@ -172,7 +172,7 @@ test('a loop that publishes much and waits for it leaves time for others in each
   }
 })
 
-test('what was published just before a node closes arrives', async (t) => {
+test('a message published just before close() is delivered', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const seen = collector<number>()
   await bravo.subscribe('x', seen.add)
@@ -184,7 +184,7 @@ test('what was published just before a node closes arrives', async (t) => {
   t.deepEqual(seen.values, [1, 2])
 })
 
-test('what is published while a node closes settles, and a closed node refuses', async (t) => {
+test('publish() calls pending at close() resolve, and later publish() and subscribe() reject with CLOSED', async (t) => {
   const { alpha } = await startMesh(t, ['alpha', 'bravo'])
   const large = Buffer.alloc(1024 * 1024)
   const last = [alpha.publish('x', 1, { until: 'all' }), alpha.publish('x', large)]
@@ -198,7 +198,7 @@ test('what is published while a node closes settles, and a closed node refuses',
   t.is((await errorOf(t, alpha.subscribe('x'))).code, 'CLOSED')
 })
 
-test('a wrong drain is refused, and the node goes on', async (t) => {
+test('close() rejects an invalid drain with INVALID_ARGUMENT, and the node keeps running', async (t) => {
   const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
   const client = await connect({ seeds: [alpha.address], log: false })
   for (const closed of [alpha, client])
@@ -209,7 +209,7 @@ test('a wrong drain is refused, and the node goes on', async (t) => {
   await client.close({ drain: 0 })
 })
 
-test('wrong topics, filters and options are refused with the reason', async (t) => {
+test('publish(), subscribe() and defineTopic() reject invalid topics, filters and options with the reason', async (t) => {
   const alpha = await startNode(t, { name: 'alpha', peers: await peersOf(['alpha']) })
   for (const [action, message] of [
     [() => alpha.publish('', 1), /^Cannot publish on "": it is empty/],
@@ -257,7 +257,7 @@ test('a value that does not match the schema of its topic is refused, and the er
   t.deepEqual(seen.values, [{ celsius: 20, unit: 'C' }, 'x'])
 })
 
-test('the messages that were evicted are reported as a gap, to the subscription and as an event', async (t) => {
+test('messages evicted before a slow subscriber got them are reported to onGap and as a topic:gap event', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const [alpha, bravo] = [sim.node('alpha'), sim.node('bravo')]
   const [gaps, events, seen] = [collector<Gap>(), collector<unknown>(), collector<number>()]
@@ -287,7 +287,7 @@ test('the messages that were evicted are reported as a gap, to the subscription 
   t.like(events.values[0], { kind: 'topic:gap', filter: 'x', from: 'alpha', first, last, reason: 'slow' })
 })
 
-test('a subscription that has ended gets nothing more, not even what it was fetching', async (t) => {
+test('an aborted subscription gets no further message or gap, not even the history that it was fetching', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const ending = new AbortController()
   const late: unknown[] = []
@@ -300,13 +300,10 @@ test('a subscription that has ended gets nothing more, not even what it was fetc
   t.deepEqual(late, [])
 })
 
-test.serial(
-  'a gap that the program does not hear of is one warning of the process, with the cure',
-  async (t) => {
-    await using node = await createNode({ name: 'alpha', bind: '127.0.0.1:0' })
-    const warned = once(process, 'warning')
-    for (const value of [1, 2]) await node.publish('x', value, { keep: 1 })
-    await node.subscribe('x', () => {}, { history: 2 })
-    t.regex((await warned)[0].message, /on "x" are missing: evicted; publish with a higher keep/)
-  },
-)
+test.serial('a gap without an onGap handler or listener emits a process warning with a remedy', async (t) => {
+  await using node = await createNode({ name: 'alpha', bind: '127.0.0.1:0' })
+  const warned = once(process, 'warning')
+  for (const value of [1, 2]) await node.publish('x', value, { keep: 1 })
+  await node.subscribe('x', () => {}, { history: 2 })
+  t.regex((await warned)[0].message, /on "x" are missing: evicted; publish with a higher keep/)
+})

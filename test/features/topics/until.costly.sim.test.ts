@@ -7,7 +7,7 @@ const MIB = Buffer.alloc(1024 * 1024)
 const ALL = { until: 'all' } as const
 const SEEDS = { seeds: ['shop'] }
 
-test("T20: 'all' is not met while a subscriber that was never met computes", async (t) => {
+test("T20: until: 'all' gives ok: false while a subscriber that the publisher never reached is stalled", async (t) => {
   const { sim } = await scene(t, ['a'], SEEDS)
   await sim.settle(sim.node('a').subscribe('orders/+', () => {}))
   await sim.run(100)
@@ -19,7 +19,7 @@ test("T20: 'all' is not met while a subscriber that was never met computes", asy
   t.like(await sim.settle(script.publish('orders/1', 3, ALL)), { ok: true, acked: ['a'], behind: [] })
 })
 
-test("T20: 'all' is met beside a member without topics that computes, and a crashed subscriber", async (t) => {
+test("T20: until: 'all' succeeds despite a stalled member without subscriptions and a crashed subscriber", async (t) => {
   const { sim } = await scene(t, ['a', 'b'], SEEDS)
   await sim.settle(sim.node('b').subscribe('orders/+', () => {}))
   await sim.run(100)
@@ -29,7 +29,7 @@ test("T20: 'all' is met beside a member without topics that computes, and a cras
   t.like(await sim.settle(script.publish('orders/1', 1, ALL)), { ok: true, acked: [], behind: [] })
 })
 
-test('T20: for a number, the node of a client counts when it subscribes', async (t) => {
+test('T20: a client\'s own node counts toward a numeric "until" only if it has a receiving subscription', async (t) => {
   const { sim, join } = await scene(t, [])
   const client = await sim.client('shop')
   const publish = (party, until) => sim.settle(party.publish('orders/1', 1, { until }))
@@ -51,7 +51,7 @@ for (const [keeper, until] of [
   ['shop', 'all'],
   ['shop', 1],
 ] as const)
-  test(`G13: a full keeper at ${keeper} confirms nothing for ${until}`, async (t) => {
+  test(`G13: a full keeper on node "${keeper}" does not acknowledge a publish() with until: ${until}`, async (t) => {
     const { sim } = await scene(t, ['a'])
     sim.node(keeper).keepFor('orders/+', { group: 'mail' })
     const client = await sim.client('shop')
@@ -63,7 +63,7 @@ for (const [keeper, until] of [
     t.like(results.at(-1), { ok: false, acked: [], behind: [keeper] })
   })
 
-test('G13: the answer of a holder takes no longer than the receipt of a plain subscriber', async (t) => {
+test('G13: a group replica acknowledges a message as fast as a plain subscriber does', async (t) => {
   const { sim, join } = await scene(t, ['a'], { network: { delayMs: [50, 50] } })
   await join('a')
   await sim.settle(sim.node('a').subscribe('plain', () => {}))

@@ -17,7 +17,7 @@ function passed(seen: SeenSequences, items: readonly Item[]): boolean[] {
   return items.map((item) => seen.admit(item) !== undefined)
 }
 
-test('T19: a client passes on only higher numbers of each publisher, incarnation and topic', (t) => {
+test('T19: SeenSequences admits only rising sequence numbers per publisher, incarnation and topic', (t) => {
   const seen = new SeenSequences({})
   t.deepEqual(passed(seen, [message(5), message(4), message(5), message(6)]), [true, false, false, true])
   const others = [{ from: 'bravo' }, { incarnation: 2 }, { topic: 'y' }].map((other) => message(1, other))
@@ -27,7 +27,7 @@ test('T19: a client passes on only higher numbers of each publisher, incarnation
   t.deepEqual(seen.admit({ gap: { ...gap, first: 3, last: 8 } }), { gap: { ...gap, first: 7, last: 8 } })
 })
 
-test('T19: a client gets its history and retained values again, and nothing else', (t) => {
+test('T19: SeenSequences admits the older messages that history or retained asks for, and no others', (t) => {
   const withHistory = new SeenSequences({ history: 2 })
   t.deepEqual(passed(withHistory, [message(5), message(3), message(4)]), [true, false, true])
   const value = message(9, { retained: true, replayed: true })
@@ -35,7 +35,7 @@ test('T19: a client gets its history and retained values again, and nothing else
   t.deepEqual(passed(withValues, [value, message(8), value, message(8)]), [true, true, true, false])
 })
 
-test('T19: through freezes and partitions, clients get messages once, in order, or a gap', async (t) => {
+test('T19: through freezes and partitions, clients get each message once and in order, or a gap report', async (t) => {
   await forEachSeed({ from: 1, count: 3, report: t.log }, async (run) => {
     t.deepEqual((await playMoves(run)).faults, [])
   })

@@ -21,7 +21,7 @@ function requests(sim: Simulation): number {
   return sim.trace.filter((line) => line.includes('zmqnet.subscribe')).length
 }
 
-test('U13: deliveries cause no requests, and an idle subscription few', async (t) => {
+test('U13: messages pushed to a client cause no poll requests, and an idle subscription causes few', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const { values } = await subscribed(sim)
   const before = requests(sim)
@@ -36,7 +36,7 @@ test('U13: deliveries cause no requests, and an idle subscription few', async (t
   t.true(requests(sim) <= 2 * before)
 })
 
-test('U13: small and large messages keep their order when frames are lost, doubled or reordered', async (t) => {
+test('U13: small and large messages keep their order when frames are lost, duplicated or reordered', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const { values, gaps } = await subscribed(sim)
   sim.setFaults({ loss: 0.03, duplicate: 0.1, reorder: 0.2 })
@@ -49,7 +49,7 @@ test('U13: small and large messages keep their order when frames are lost, doubl
   t.deepEqual([values, gaps], [all, []])
 })
 
-test('U13: a push that was lost with its connection comes as soon as there is another one', async (t) => {
+test('U13: a pushed message that was lost with its connection arrives once the client reconnects', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const { values, gaps } = await subscribed(sim)
   sim.forgetConnections('client-1')
@@ -58,7 +58,7 @@ test('U13: a push that was lost with its connection comes as soon as there is an
   t.deepEqual([values, gaps], [[1], []])
 })
 
-test('U13: a subscription outlasts 50 s without its node, whenever its last request was', async (t) => {
+test("U13: a client's subscription survives a 50 s partition that starts late in a long poll", async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const { values, gaps } = await subscribed(sim)
   await sim.run(24_000)
@@ -70,7 +70,7 @@ test('U13: a subscription outlasts 50 s without its node, whenever its last requ
   t.deepEqual([values, gaps], [[1], []])
 })
 
-test('U13: a node that closes gets the receipts of its pushes at once', async (t) => {
+test("U13: a closing node gets its client's acknowledgment of pushed messages, and stops within 1 s", async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const { values } = await subscribed(sim)
   await sim.node('alpha').publish('x', 1)
@@ -81,7 +81,7 @@ test('U13: a node that closes gets the receipts of its pushes at once', async (t
   t.true(sim.now - startedAt < 1000)
 })
 
-test('U13: no subscriber sees what another changes in its bytes, or loses them to a transfer', async (t) => {
+test('U13: a subscriber that mutates or transfers a received Buffer affects no other subscriber', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const got: string[] = []
   const change = (value: Buffer): void => {
@@ -102,7 +102,7 @@ test('U13: no subscriber sees what another changes in its bytes, or loses them t
   t.is(String(values[1]), 'bytes')
 })
 
-test('U13: a message is encoded once, and a malformed push is no item', (t) => {
+test('U13: encodePush() encodes a message only once, and decodePush() returns undefined for malformed input', (t) => {
   const about = { topic: 'x', from: 'alpha', incarnation: 1, seq: 1, ageMs: 0, headers: {} }
   for (const value of [undefined, 'text', Buffer.alloc(300, 7)]) {
     const item = { body: encodeBody(value), about }
@@ -117,7 +117,7 @@ test('U13: a message is encoded once, and a malformed push is no item', (t) => {
     t.is(decodePush(encodeBody(wrong).bytes), undefined)
 })
 
-test.serial('a further subscription to a topic does not visit all others', async (t) => {
+test.serial('adding a subscription to a topic does not scan all of its existing subscriptions', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   await sim.run(1000)
   for (const name of ['alpha', 'bravo']) await sim.settle(sim.node(name).publish('x', 0))

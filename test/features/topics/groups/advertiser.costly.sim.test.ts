@@ -18,7 +18,7 @@ async function hub(t, options = {}) {
   return { ...all, enter, greedy, node: sim.node('shop') }
 }
 
-test('G14: a client has 8 KiB, and the reserve is for four others with few groups', async (t) => {
+test("G14: a client's groups get 8 KiB of node metadata, and a 2 KiB reserve serves four more clients", async (t) => {
   const { sim, enter, greedy, node } = await hub(t)
   t.regex(await enter(greedy, 'more'), /more than 8 KiB; use fewer, with wildcards.*the client "client-/)
   const other = await sim.client('shop')
@@ -36,14 +36,14 @@ test('G14: a client has 8 KiB, and the reserve is for four others with few group
   for (let index = 1; index < LIMIT; index += 1) t.is(await enter(last, filterOf('e', index)), undefined)
 })
 
-test('G14: the connections of one invitation are one tenant, also after one has closed', async (t) => {
+test('G14: clients with the same invitation share one metadata quota for groups, even after one has closed', async (t) => {
   const { sim, enter, greedy, node } = await hub(t, { secure: true })
   await sim.settle(greedy.close())
   t.regex(await enter(await sim.client('shop'), 'more'), /not for the client "client"$/)
   t.is(await enter(node, 'own'), undefined)
 })
 
-test('G14: the reserve takes no room that the verbs of the node have, or need later', async (t) => {
+test("G14: groups in the node metadata's reserve are evicted when the node's own verbs need the space", async (t) => {
   const { sim, enter, node } = await hub(t)
   const got = []
   const [older, newer] = [await sim.client('shop'), await sim.client('shop')]
@@ -66,7 +66,7 @@ test('G14: the reserve takes no room that the verbs of the node have, or need la
   t.is(listed(), LIMIT + 2, 'the keeper is back')
 })
 
-test('G14: a device whose group has lost its room gets messages again when there is some', async (t) => {
+test("G14: an MQTT device's group that was evicted from full node metadata resumes when space is free", async (t) => {
   const { sim, node } = await hub(t)
   const topics = node[Symbol.for('zmqnet.topics')]
   const [filter, got] = [filterOf('device'), []]

@@ -96,6 +96,6 @@ const REASONS: Record<GapReason, number> = {
   closed: 0,
 }
 
-test('a contract types a group, and plain subscriptions keep their types', (t) => {
+test('the contract type checks group subscriptions at compile time, and plain ones keep their types', (t) => {
   t.deepEqual([typeof inGroup, typeof plain], ['function', 'function'])
 })

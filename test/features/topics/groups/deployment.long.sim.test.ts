@@ -22,7 +22,7 @@ async function draining(t, workers = ['a'], options = {}) {
 const range = (first, last) => Array.from({ length: last - first + 1 }, (_, index) => first + index)
 
 for (const workers of [['a'], ['a', 'b', 'c'], ['a', 'b', 'c', 'd']]) {
-  test(`G11: without a successor, the last of ${workers.length} reports later messages once`, async (t) => {
+  test(`G11: without a successor, the last of ${workers.length} closing workers reports later messages once as a gap`, async (t) => {
     const { sim, publish, values, closed, reported } = await draining(t, workers)
     await publish(10)
     await sim.settle(closed, 5000)
@@ -33,7 +33,7 @@ for (const workers of [['a'], ['a', 'b', 'c'], ['a', 'b', 'c', 'd']]) {
     t.deepEqual(reported(), range(31, 40))
   })
 
-  test(`G11: the successor of ${workers.length} gets more messages than the publisher keeps`, async (t) => {
+  test(`G11: after ${workers.length} worker(s) close, a successor gets all messages, even more than the publisher keeps`, async (t) => {
     const { sim, join, publish, closed, faults } = await draining(t, workers)
     await sim.run(1000)
     await publish(500)
@@ -43,7 +43,7 @@ for (const workers of [['a'], ['a', 'b', 'c'], ['a', 'b', 'c', 'd']]) {
   })
 }
 
-test('G11: a replica leaves its deferred messages to one that closes later and gets a successor', async (t) => {
+test('G11: messages deferred during a drain reach the successor through a replica that closes later', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a', 'b', 'next'])
   await join('a', { ms: 100 })
   await join('b', { ms: 3000 })
@@ -59,7 +59,7 @@ test('G11: a replica leaves its deferred messages to one that closes later and g
   t.is((await faults()).lost, undefined)
 })
 
-test('G13: a draining replica neither acknowledges a message nor counts for it', async (t) => {
+test('G13: a draining replica neither acknowledges a message nor counts toward the "until" of publish()', async (t) => {
   const { sim } = await draining(t)
   const publish = (until) => sim.settle(sim.node('shop').publish('orders/0', 0, { until }))
   t.like(await publish('all'), { ok: true, acked: [], behind: [] })
@@ -69,14 +69,14 @@ test('G13: a draining replica neither acknowledges a message nor counts for it',
     t.like(await publish(until), { ok: true, acked: ['next'], behind: [] })
 })
 
-test('G13: a draining replica that computes delays no confirmation', async (t) => {
+test("G13: a draining replica with a blocked event loop does not delay publish() with until: 'all'", async (t) => {
   const { sim } = await draining(t)
   sim.stall('a', 5000)
   const published = sim.node('shop').publish('orders/0', 0, { until: 'all' })
   t.like(await sim.settle(published, 100), { ok: true, acked: [], behind: [] })
 })
 
-test('G13: no message is unconfirmed because the replica began to defer', async (t) => {
+test("G13: until: 'all' succeeds while a replica starts draining, and acked lists it only for messages it ran", async (t) => {
   const { sim, join, publish, values } = await scene(t, ['a'])
   await join('a', { ms: 10 })
   await publish(30)
@@ -94,7 +94,7 @@ test('G13: no message is unconfirmed because the replica began to defer', async 
     t.deepEqual([ok, acked.includes('a')], [true, values().includes(value)])
 })
 
-test('G11: a burst neither waits for a draining replica nor prolongs its drain', async (t) => {
+test('G11: a burst of publish() calls neither waits for a draining replica nor prolongs its drain', async (t) => {
   const { sim, closed, gaps } = await draining(t)
   const startedAt = sim.now
   const publish = () => sim.node('shop').publish('orders/0', Buffer.alloc(500_000), { whenSlow: 'wait' })
@@ -104,7 +104,7 @@ test('G11: a burst neither waits for a draining replica nor prolongs its drain',
   t.is(Math.max(...gaps.map(({ last }) => last)), 90)
 })
 
-test('G11: what the handlers of the last worker publish to their group still runs', async (t) => {
+test("G11: messages that the last worker's handlers publish to their own group still run during its drain", async (t) => {
   const { sim, join, publish, values, gaps } = await scene(t, ['a'])
   const node = sim.node('a')
   await join('a', { ms: 100, handle: (value) => value < 10 && node.publish('orders/0', value + 1) })
@@ -113,7 +113,7 @@ test('G11: what the handlers of the last worker publish to their group still run
   t.deepEqual({ values: values(), gaps }, { values: range(1, 10), gaps: [] })
 })
 
-test('G11: a message that is on its way when the last replica ends is reported', async (t) => {
+test("G11: a message in flight when a group's last replica closes is reported as a gap", async (t) => {
   let reportedCount = 0
   for (let seed = 1; seed <= seedCount(10); seed += 1) {
     const { sim, join, values, gaps } = await scene(t, ['a'], { seed })
@@ -138,7 +138,7 @@ test('G11: a message that is on its way when the last replica ends is reported',
   t.true(reportedCount > 0, 'some messages were on their way')
 })
 
-test('G11: two workers that close together never both rely on the other, however late frames are', async (t) => {
+test('G11: two workers that close together lose and repeat no message, even with long network delays', async (t) => {
   for (let seed = 1; seed <= seedCount(12); seed += 1) {
     const { sim, join, publish, faults } = await scene(t, ['a', 'b'], { seed })
     for (const name of ['a', 'b']) await join(name, { ms: 20 })
@@ -150,7 +150,7 @@ test('G11: two workers that close together never both rely on the other, however
   }
 })
 
-test('G11: a keeper that closes before it has met its group reports no loss', async (t) => {
+test('G11: a keepFor() node that closes before it has contacted its group reports no message loss', async (t) => {
   for (let ms = 45; ms <= 69; ms += 3) {
     const { sim, join, publish, faults } = await scene(t, ['a', 'k'], { network: { delayMs: [10, 10] } })
     await join('a')
@@ -164,7 +164,7 @@ test('G11: a keeper that closes before it has met its group reports no loss', as
   }
 })
 
-test('G11: a worker that closes while it dials the blocked leader reports no loss', async (t) => {
+test('G11: a worker that closes while it dials a stalled group leader reports no message loss', async (t) => {
   for (let ms = 45; ms <= 120; ms += 5) {
     const options = { seeds: ['shop'], network: { delayMs: [10, 10] } }
     const { sim, join, publish, faults, gaps } = await scene(t, ['a', 'b'], options)
@@ -185,7 +185,7 @@ test('G11: a worker that closes while it dials the blocked leader reports no los
   }
 })
 
-test('G3: a new node does not lead beside a leader that blocks again after its handshake', async (t) => {
+test('G3: a new node does not become a second leader while the leader stalls again after the handshake', async (t) => {
   const { sim, join, publish, values } = await scene(t, ['a', 'b'], { network: { delayMs: [5, 5] } })
   await sim.stop('b')
   await join('a', { orderBy: 'topic', ms: 100 })

@@ -8,7 +8,7 @@ import { scene } from './scene.ts'
 const ORDERED = { ms: 10, concurrency: 20, orderBy: 'topic' } as const
 const reasons = (gaps) => [...new Set(gaps.map(({ reason }) => reason))]
 
-test('G11: the only member hands its backlog to a successor that has just joined', async (t) => {
+test("G11: a group's only worker hands its backlog over to a successor that has just joined", async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
   await join('a', { ...ORDERED, ms: 500 })
   await publish(12_000, 50)
@@ -17,7 +17,7 @@ test('G11: the only member hands its backlog to a successor that has just joined
   t.deepEqual(await faults(true), {})
 })
 
-test('G11: a subscription that closes leaves its backlog to the others', async (t) => {
+test('G11: closing a group subscription leaves its backlog to the other workers', async (t) => {
   const { join, publish, faults } = await scene(t, ['a', 'b'])
   const first = await join('a', ORDERED)
   await publish(2000, 10)
@@ -26,7 +26,7 @@ test('G11: a subscription that closes leaves its backlog to the others', async (
   t.deepEqual(await faults(true), {})
 })
 
-test('G11: a holder that gives way to an older one, and closes meanwhile, finishes its handler', async (t) => {
+test('G11: a replica that closes while an older node displaces it still finishes its running handler', async (t) => {
   for (let afterMs = 0; afterMs < 12; afterMs += 1) {
     const clocks = { d: { wallAheadMs: -60_000 } }
     const { sim, join, publish, faults } = await scene(t, ['a', 'b', 'c', 'd'], { clocks, seeds: ['shop'] })
@@ -54,7 +54,7 @@ for (const [role, only] of [
 ]) {
   // 12,000 messages are more than a holder reads ahead.
   for (const count of [3, 12_000]) {
-    test(`G11: a ${role} hands over ${count} messages whose publisher reached no other holder`, async (t) => {
+    test(`G11: a closing ${role} hands over ${count} messages whose publisher reached no other replica`, async (t) => {
       const { sim, join, publish, faults } = await scene(t, ['k', 'l', 'a'])
       for (const name of ['k', 'l']) {
         sim.node(name).keepFor('orders/+', { group: 'mail' })
@@ -70,7 +70,7 @@ for (const [role, only] of [
   }
 }
 
-test('G11: the messages of a holder that leaves before its first copy overtake no earlier ones', async (t) => {
+test('G11: the messages of a replica that closes before its initial sync do not overtake earlier ones', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a', 'k'])
   await join('a', ORDERED)
   await sim.run(500)
@@ -86,7 +86,7 @@ test('G11: the messages of a holder that leaves before its first copy overtake n
   t.deepEqual(await faults(true), {})
 })
 
-test('G11: the last member finishes the backlog within its drain, and the rest is a gap', async (t) => {
+test('G11: the last worker runs the backlog until its drain ends, and reports the rest as a "closed" gap', async (t) => {
   const { sim, join, publish, runs, gaps } = await scene(t, ['a'])
   await join('a', { ms: 100 })
   await publish(30)
@@ -97,7 +97,7 @@ test('G11: the last member finishes the backlog within its drain, and the rest i
   t.true(gaps[0].first <= runs.length + 1)
 })
 
-test('G11: members that all close at once finish the backlog together, also on slow links', async (t) => {
+test("G11: workers that all close at once finish the group's backlog together, even on slow links", async (t) => {
   const names = ['a', 'b', 'c', 'd', 'e']
   for (const delayMs of [undefined, [100, 200]]) {
     const { sim, join, publish, faults } = await scene(t, names)
@@ -110,7 +110,7 @@ test('G11: members that all close at once finish the backlog together, also on s
   }
 })
 
-test('G11: close() does not wait for the handler that awaits it', async (t) => {
+test('G11: close() does not wait for the group handler that awaits it', async (t) => {
   const { sim, join, publish } = await scene(t, ['a'])
   let isClosed = false
   const handle = async () => {
@@ -123,7 +123,7 @@ test('G11: close() does not wait for the handler that awaits it', async (t) => {
   t.true(isClosed)
 })
 
-test('G2: a keeper holds the backlog without members, and holds no publisher back', async (t) => {
+test('G2: keepFor() holds the backlog of a group without workers, and does not slow the publisher', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['k', 'a'])
   sim.node('k').keepFor('orders/+', { group: 'mail' })
   await sim.run(500)
@@ -135,7 +135,7 @@ test('G2: a keeper holds the backlog without members, and holds no publisher bac
 })
 
 for (const role of ['keeper', 'member']) {
-  test(`G11: a successor that appears during the drain of the last ${role} gets all`, async (t) => {
+  test(`G11: a successor that joins during the drain of the group's last ${role} gets all messages`, async (t) => {
     const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
     if (role === 'keeper') sim.node('a').keepFor('orders/+', { group: 'mail' })
     else await join('a', { ms: 50 })
@@ -150,7 +150,7 @@ for (const role of ['keeper', 'member']) {
   })
 }
 
-test('G11: a leader whose publisher is busy for longer than the drain still gives a whole copy', async (t) => {
+test('G11: a closing leader hands over its whole backlog even if the publisher stalls beyond the drain', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
   await join('a', { ms: 50 })
   await publish(100)
@@ -161,7 +161,7 @@ test('G11: a leader whose publisher is busy for longer than the drain still give
   t.deepEqual(await faults(), {})
 })
 
-test('G2: beyond the buffers of a keeper, messages are a gap', async (t) => {
+test('G2: messages beyond the buffer limit of a keepFor() node are reported as a "slow" gap', async (t) => {
   const { sim, join, runs, gaps } = await scene(t, ['k', 'a'])
   sim.node('k').keepFor('orders/+', { group: 'mail' })
   await sim.run(500)
@@ -176,7 +176,7 @@ test('G2: beyond the buffers of a keeper, messages are a gap', async (t) => {
   t.is(runs.length + gaps.reduce((sum, { first, last }) => sum + last - first + 1, 0), 50)
 })
 
-test('G5: the backlog outlasts the crashes of all members that were there at its start', async (t) => {
+test("G5: a group's backlog survives when each of its original workers crashes and restarts in turn", async (t) => {
   const names = ['a', 'b', 'c']
   const { sim, join, publish, gaps, faults } = await scene(t, names)
   for (const name of names) await join(name, { ms: 20 })
@@ -193,7 +193,7 @@ test('G5: the backlog outlasts the crashes of all members that were there at its
   t.true(twice <= 12)
 })
 
-test('G6: when all holders crash at once, a member reports that the group has lost messages', async (t) => {
+test('G6: when all replicas crash at once, a remaining worker gets a "group-lost" gap', async (t) => {
   const names = ['a', 'b', 'c', 'd']
   const { sim, join, publish, gaps } = await scene(t, names)
   for (const name of names) await join(name, { ms: 20 })
@@ -203,7 +203,7 @@ test('G6: when all holders crash at once, a member reports that the group has lo
   t.deepEqual(reasons(gaps), ['group-lost'])
 })
 
-test('G3: a cut between the two oldest members does not make two leaders', async (t) => {
+test("G3: a partition between a group's two oldest workers does not produce two leaders", async (t) => {
   const names = ['a', 'b', 'c']
   const { sim, join, publish, faults } = await scene(t, names)
   for (const name of names) await join(name, { ms: 20 })
@@ -217,7 +217,7 @@ test('G3: a cut between the two oldest members does not make two leaders', async
   t.true(twice <= 2)
 })
 
-test('G5: a holder brings what a leader lacks that is cut off from the publisher', async (t) => {
+test('G5: a follower forwards messages to a group leader that is partitioned from the publisher', async (t) => {
   const { sim, join, publish, runs } = await scene(t, ['a', 'b'])
   for (const name of ['a', 'b']) await join(name)
   await sim.run(1000)
@@ -228,7 +228,7 @@ test('G5: a holder brings what a leader lacks that is cut off from the publisher
 })
 
 for (const secure of [false, true]) {
-  test(`G10: clients work through a rolling restart of their nodes${secure ? ', securely' : ''}`, async (t) => {
+  test(`G10: client workers lose no message in a rolling restart of their nodes${secure ? ', securely' : ''}`, async (t) => {
     const names = ['a', 'b']
     const { sim, join, publish, faults } = await scene(t, names, { secure })
     for (const name of names) await join(await sim.client({ seeds: [name] }), { ...ORDERED, ms: 200 })
@@ -243,7 +243,7 @@ for (const secure of [false, true]) {
   })
 }
 
-test('G10: a new leader takes the newest state of a client that two nodes have known', async (t) => {
+test('G10: a new leader uses the newest state of a client worker that has moved between two nodes', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a', 'b', 'c'])
   sim.node('a').keepFor('orders/+', { group: 'mail' })
   await sim.run(500)
@@ -261,7 +261,7 @@ test('G10: a new leader takes the newest state of a client that two nodes have k
   t.deepEqual(await faults(), {})
 })
 
-test('G10: the only client takes the backlog along when its node closes', async (t) => {
+test("G10: the backlog follows a group's only worker, a client, when it fails over from a closing node", async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a'])
   await join(await sim.client({ seeds: ['a'] }), ORDERED)
   await publish(1000, 3)
@@ -269,7 +269,7 @@ test('G10: the only client takes the backlog along when its node closes', async 
   t.deepEqual(await faults(true), {})
 })
 
-test('G10: a node holds the messages between two clients', async (t) => {
+test("G10: a node keeps a group's backlog after one client worker closes, until the next one joins", async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
   const first = await sim.client({ seeds: ['a'] })
   await join(first, ORDERED)
@@ -281,7 +281,7 @@ test('G10: a node holds the messages between two clients', async (t) => {
   t.deepEqual(await faults(true), {})
 })
 
-test('G6: a client whose node has crashed with the backlog reports that', async (t) => {
+test('G6: a client worker gets a "group-lost" gap when its node crashes with the backlog', async (t) => {
   const { sim, join, publish, gaps } = await scene(t, ['a'])
   await join(await sim.client({ seeds: ['a'] }), { ms: 100 })
   await publish(100)
@@ -290,7 +290,7 @@ test('G6: a client whose node has crashed with the backlog reports that', async 
   t.deepEqual(reasons(gaps), ['group-lost'])
 })
 
-test('G11: a holder that has joined together with its leader leaves without delay', async (t) => {
+test('G11: a replica that joined at the same time as its leader closes without delay', async (t) => {
   const { sim } = await scene(t, ['a', 'b'], { network: { delayMs: [5, 5] } })
   const join = (name) => sim.node(name).subscribe('orders/+', () => {}, { group: 'mail' })
   await sim.settle(Promise.all(['a', 'b'].map(join)))
@@ -298,7 +298,7 @@ test('G11: a holder that has joined together with its leader leaves without dela
   await t.notThrowsAsync(sim.settle(sim.node('b').close({ drain: 5000 }), 500))
 })
 
-test('G10: a closing leader awaits the client of another node that closes too', async (t) => {
+test('G10: a closing leader waits for the client worker of another node that is also closing', async (t) => {
   for (const delay of [2, 5, 10]) {
     const { sim, join, publish, faults } = await scene(t, ['a', 'b'], { network: { delayMs: [1, delay] } })
     await join('a')
@@ -315,10 +315,10 @@ test('G10: a closing leader awaits the client of another node that closes too', 
 })
 
 for (const [who, unmet] of [
-  ['no holder', ['a', 'b', 'c']],
-  ['only the heirs', ['a']],
+  ['no replica', ['a', 'b', 'c']],
+  ['only the successors', ['a']],
 ] as const) {
-  test(`G12: the first messages of a publisher that has met ${who} outlast two handovers`, async (t) => {
+  test(`G12: the first messages of a publisher that has reached ${who} survive two handovers`, async (t) => {
     const { sim, join, publish, faults } = await scene(t, ['s', 'a', 'b', 'c'], { seeds: ['s'] })
     await sim.stop('shop')
     await sim.run(200)
@@ -341,7 +341,7 @@ for (const [who, unmet] of [
 }
 
 for (const end of ['closes', 'crashes']) {
-  test(`G11: a leader whose heir ${end} during the handover awaits the next heir`, async (t) => {
+  test(`G11: a closing leader whose successor ${end} during the handover waits for the next successor`, async (t) => {
     const { sim, join, publish, faults } = await scene(t, ['a', 'b', 'c'], { network: { delayMs: [5, 5] } })
     const keep = (name) => sim.node(name).keepFor('orders/+', { group: 'mail' })
     for (const name of ['a', 'b']) {
@@ -361,7 +361,7 @@ for (const end of ['closes', 'crashes']) {
   })
 }
 
-test('G12: a leader that gets the backlog by its survey inherits the start with it', async (t) => {
+test("G12: a leader that recovers the backlog from replicas also gets a partitioned publisher's early messages", async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['s', 'a', 'b', 'c'], { seeds: ['s'] })
   await join('a', ORDERED)
   for (const name of ['shop', 'b']) await sim.stop(name)
@@ -384,7 +384,7 @@ test('G12: a leader that gets the backlog by its survey inherits the start with 
 })
 
 for (const hubs of [['a'], ['a', 'b']]) {
-  test(`G10: clients finish the backlog when all of ${hubs.length} hubs close, which take no more`, async (t) => {
+  test(`G10: client workers finish the backlog while all ${hubs.length} node(s) close and refuse new group messages`, async (t) => {
     const { sim, join, publish, values, gaps } = await scene(t, hubs)
     for (const hub of hubs) await join(await sim.client({ seeds: [hub] }), { ms: 50 })
     const shop = await sim.client({ seeds: [hubs.at(-1)] })
@@ -400,7 +400,7 @@ for (const hubs of [['a'], ['a', 'b']]) {
   })
 }
 
-test('G10: a client that cannot move finishes the backlog of its hub, although a member stays', async (t) => {
+test("G10: a client worker that cannot fail over finishes its closing node's backlog, though another node stays", async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a'])
   await join(await sim.client('a'), { ms: 50 })
   await publish(20)
@@ -408,7 +408,7 @@ test('G10: a client that cannot move finishes the backlog of its hub, although a
   t.deepEqual(await faults(), {})
 })
 
-test('G11: when all holders close with drain: 0, a warning counts the backlog', async (t) => {
+test('G11: when all replicas close with drain: 0, a warning gives the number of messages cut off', async (t) => {
   const { sim, join, publish } = await scene(t, ['a', 'b'])
   for (const name of ['a', 'b']) await join(name, { ms: 60_000 })
   await publish(5)
@@ -417,7 +417,7 @@ test('G11: when all holders close with drain: 0, a warning counts the backlog', 
   t.regex(sim.trace.join(), /Messages of groups that still waited for their handover .* cut off: 5/)
 })
 
-test('G10: the last replica outlasts its own worker while a client moves to it', async (t) => {
+test('G10: the last replica keeps the backlog after its own worker closes, while a client fails over to it', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
   const own = await join('a', { ms: 20 })
   const client = await sim.client({ seeds: ['b'] })

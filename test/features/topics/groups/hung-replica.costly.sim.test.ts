@@ -36,7 +36,7 @@ for (const [worker, { start, options }] of Object.entries(WORKERS))
   for (const afterMs of [1000, 12_000]) {
     const title = `G6: ${worker} that joins ${afterMs} ms after the only replica blocked`
 
-    test(`${title} works meanwhile, and gets no gap`, async (t) => {
+    test(`${title} handles new messages meanwhile, and gets no gap`, async (t) => {
       const all = await blocked(t, 45_000, options)
       const { sim, publish, values, reports } = all
       await sim.run(afterMs)
@@ -52,7 +52,7 @@ for (const [worker, { start, options }] of Object.entries(WORKERS))
       t.deepEqual(reports(), [])
     })
 
-    test(`${title} gets group-lost once the replica is killed`, async (t) => {
+    test(`${title} gets a "group-lost" gap once the replica is killed`, async (t) => {
       const all = await blocked(t, 300_000, options)
       const { sim, reports } = all
       await sim.run(afterMs)
@@ -65,7 +65,7 @@ for (const [worker, { start, options }] of Object.entries(WORKERS))
     })
   }
 
-test('G6: a replica that stays hung for a minute counts as lost', async (t) => {
+test('G6: a replica that stays hung for a minute causes a "group-lost" gap', async (t) => {
   const { sim, join, reports } = await blocked(t, 100_000)
   await join('b')
   await sim.run(55_000)
@@ -78,7 +78,7 @@ for (const order of [
   ['a', 'b'],
   ['b', 'a'],
 ])
-  test(`G6: the loss is reported once if the next leader crashes ${order[0] === 'a' ? 'after' : 'before'} the hung replica`, async (t) => {
+  test(`G6: "group-lost" is reported once if the next leader crashes ${order[0] === 'a' ? 'after' : 'before'} the hung replica`, async (t) => {
     const { sim, join, reports } = await blocked(t, 300_000)
     for (const name of ['b', 'c']) await join(name)
     for (const name of order) {
@@ -90,7 +90,7 @@ for (const order of [
   })
 
 for (const isKilled of [false, true])
-  test(`G21: a witness that missed the election ${isKilled ? 'warns when the hung replica is killed' : 'does not warn of a hung replica'}`, async (t) => {
+  test(`G21: a node that missed an election ${isKilled ? 'warns when the hung replica is killed' : 'does not warn of a hung replica'}`, async (t) => {
     const all = await blocked(t, 60_000)
     const { sim, reports } = all
     sim.crash('c')
@@ -123,7 +123,7 @@ for (const end of ['stop', 'crash'])
       t.deepEqual(warnersOf(sim), isKilled ? [...early, 'shop'] : early)
     })
 
-test('G21: a leader that never met the hung replica warns when it closes with a deferred gap', async (t) => {
+test('G21: a leader that never reached the hung replica warns of a possible backlog loss when it closes', async (t) => {
   const all = await blocked(t, 300_000)
   await all.sim.run(12_000)
   await restartAndJoin(all)
@@ -133,7 +133,7 @@ test('G21: a leader that never met the hung replica warns when it closes with a 
   all.sim.crash('a')
 })
 
-test('G6: a silent address may be a blocked replica only in a secure mesh', (t) => {
+test('G6: awaitsMetadata() treats an unresponsive address as a possible replica only in a secure mesh', (t) => {
   const listed = (text) => ({ peers: () => [{ state: 'suspect', problem: { text } }], introduced: () => [] })
   const card = { announced: { 'zmqnet.groups': [] } }
   const introduced = (problem) => ({ peers: () => [], introduced: () => [{ card, problem }] })
@@ -146,7 +146,7 @@ test('G6: a silent address may be a blocked replica only in a secure mesh', (t) 
   }
 })
 
-test('G21: a publisher that has not met the blocked worker does not warn when a keeper leaves', async (t) => {
+test('G21: a publisher that never reached the stalled worker logs no "no worker" warning when a keeper leaves', async (t) => {
   const { sim, publish, values } = await blocked(t, 20_000)
   sim.crash('shop')
   await sim.restart('shop')

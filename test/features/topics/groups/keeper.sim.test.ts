@@ -14,7 +14,7 @@ const subscribeAll = (sim, party, filters) =>
   sim.settle(Promise.all(filters.map((filter) => party.subscribe(filter, nothing, MAIL))))
 
 for (const first of ['keeper', 'members'])
-  test(`G15: a keeper holds each group of its name through a restart; the ${first} came first`, async (t) => {
+  test(`G15: keepFor({ group }) keeps the backlog of each filter while the workers are down (${first} first)`, async (t) => {
     const { sim, join, publish, faults } = await scene(t, ['k', 'a'])
     if (first === 'keeper') sim.node('k').keepFor(MAIL)
     await join('a')
@@ -30,7 +30,7 @@ for (const first of ['keeper', 'members'])
     t.deepEqual(await faults(), {})
   })
 
-test('G15: a keeper of a name follows a member that is there only for a moment', async (t) => {
+test('G15: keepFor({ group }) keeps the backlog of a worker that subscribed only for a moment', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['k', 'a'])
   sim.node('k').keepFor(MAIL)
   ;(await join('a')).close()
@@ -40,7 +40,7 @@ test('G15: a keeper of a name follows a member that is there only for a moment',
   t.deepEqual(await faults(), {})
 })
 
-test('G15: new keepers take over the groups that have had a member, while none runs', async (t) => {
+test('G15: new keepFor({ group }) nodes take over the groups that once had a worker, while none is running', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['k0', 'k1', 'a'])
   sim.node('k0').keepFor('orders/+', MAIL)
   sim.node('k0').keepFor('unused', MAIL)
@@ -64,7 +64,7 @@ test('G15: new keepers take over the groups that have had a member, while none r
   t.deepEqual(await faults(), {})
 })
 
-test('G15: the last keeper of a name warns of its backlog when it closes, and then refuses', async (t) => {
+test('G15: the last keepFor({ group }) node warns of its backlog on close(), then keepFor() throws CLOSED', async (t) => {
   const { sim, join, publish } = await scene(t, ['k', 'a'])
   const keeper = sim.node('k')
   keeper.keepFor(MAIL)
@@ -76,7 +76,7 @@ test('G15: the last keeper of a name warns of its backlog when it closes, and th
   t.throws(() => keeper.keepFor({ group: 'bills' }), { code: 'CLOSED' })
 })
 
-test('G15: a keeper follows 100 groups of a name, and warns of the next', async (t) => {
+test('G15: keepFor({ group }) keeps at most 100 filters of a group name, and warns of the next', async (t) => {
   const { sim } = await scene(t, [])
   const node = sim.node('shop')
   node.keepFor(MAIL)
@@ -87,7 +87,7 @@ test('G15: a keeper follows 100 groups of a name, and warns of the next', async 
   t.is(warnings(sim, /"mail" with "f\/100": "shop" follows 100 groups of that name; use fewer/).length, 1)
 })
 
-test('G15: a keeper without room on its card warns, and follows when there is room', async (t) => {
+test('G15: keepFor({ group }) warns when the node metadata is full, and keeps the group once there is space', async (t) => {
   const { sim } = await scene(t, ['k'])
   sim.node('k').announce('large', 'x'.repeat(15_500))
   sim.node('k').keepFor(MAIL)
@@ -100,7 +100,7 @@ test('G15: a keeper without room on its card warns, and follows when there is ro
   t.is(keptBy(sim, 'k').length, 2)
 })
 
-test('G15: a keeper warns when it keeps nothing for members with another filter', async (t) => {
+test("G15: keepFor() warns when its filter overlaps, but differs from, the filter of the group's workers", async (t) => {
   const kept = { wide: ['#'], narrow: ['orders/7'], both: ['#', 'orders/+'], apart: ['users/+'] }
   const { sim, join } = await scene(t, Object.keys(kept))
   for (const [name, filters] of Object.entries(kept))
@@ -113,7 +113,7 @@ test('G15: a keeper warns when it keeps nothing for members with another filter'
   t.deepEqual(lines.map((line) => /wide|narrow|both|apart/.exec(line)[0]).sort(), ['narrow', 'wide'])
 })
 
-test('keepFor() without a filter refuses bad input with the cure', async (t) => {
+test('keepFor() without a filter throws INVALID_ARGUMENT with a remedy for invalid options', async (t) => {
   const { sim } = await scene(t, [])
   const node = sim.node('shop')
   for (const [args, message] of [

@@ -11,7 +11,7 @@ const item = (topic: string, seq: number, ageMs = 0) => ({
 })
 const ids = ({ open }: GroupLedger) => [...open.values()].map(({ item }) => `${item.topic}${item.seq}`)
 
-test('G4: the ranges of what is done are those of a set', (t) => {
+test('G4: CompletedRanges.has() agrees with a plain Set for random ranges', (t) => {
   for (let seed = 0; seed < 200; seed += 1) {
     const random = seededRandom(seed)
     const [done, model] = [new CompletedRanges(), new Set<number>()]
@@ -29,7 +29,7 @@ test('G4: the ranges of what is done are those of a set', (t) => {
   }
 })
 
-test('G4: beyond its limits, it forgets what is done, and takes nothing else for done', (t) => {
+test('G4: beyond its limits, CompletedRanges forgets old ranges, but reports no false completion', (t) => {
   const done = new CompletedRanges()
   for (let seq = 2; seq < 20_000; seq += 2) done.add('s', seq, seq)
   t.deepEqual(
@@ -40,13 +40,13 @@ test('G4: beyond its limits, it forgets what is done, and takes nothing else for
   t.true(done.list().length <= 65_536)
 })
 
-test('G4: an id that is not valid finishes nothing', (t) => {
+test('G4: GroupLedger.finish() ignores a malformed message id', (t) => {
   const ledger = new GroupLedger()
   for (const id of ['', 'x', '1', '-1 s', '5-2 s', `${'9'.repeat(17)} s`, '1e3 s']) ledger.finish(id)
   t.deepEqual(ledger.done.list(), [])
 })
 
-test('G5: a merge keeps the order of both holders, and leaves out what one of them has done', (t) => {
+test('G5: GroupLedger.merge() keeps the order of both replicas, and omits messages completed at either', (t) => {
   const ledger = new GroupLedger()
   for (const each of [item('b', 2), item('a', 3), item('b', 3)]) ledger.add(each, 0)
   const items = [item('a', 1), item('b', 1), item('a', 2), item('b', 2), item('c', 1), item('a', 3)]
@@ -55,7 +55,7 @@ test('G5: a merge keeps the order of both holders, and leaves out what one of th
   t.deepEqual(ids(ledger), ['b1', 'a2', 'b2', 'c1', 'a3', 'b3'])
 })
 
-test('G19: a ledger keeps the final word of a leader, before or after an earlier notice', (t) => {
+test("G19: GroupLedger.inherit() prefers a leader's final state to an earlier one, in either arrival order", (t) => {
   const notice = { leader: 'a', incarnation: 1, running: [], crashes: [], clients: [] }
   const last = { ...notice, final: [] }
   for (const legacies of [

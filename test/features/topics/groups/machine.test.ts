@@ -45,7 +45,7 @@ function leading() {
   return me
 }
 
-test('G2: a party is a follower only while it is among the three oldest', (t) => {
+test("G2: a node is a follower only while it is among the group's three oldest, and otherwise a relay", (t) => {
   const { roster, step, look, take, state } = machine()
   roster.keeps = false
   roster.workers.set('worker', { state: undefined })
@@ -61,7 +61,7 @@ test('G2: a party is a follower only while it is among the three oldest', (t) =>
   t.is(state(), 'relay active')
 })
 
-test('G3: a candidate leads after a round without a refusal, and gives way to an older party', (t) => {
+test('G3: a candidate becomes leader after a survey without refusals, and steps down for an older node', (t) => {
   const { group, step, look, take, state } = machine()
   look('me', 'other')
   t.is(take('survey'), undefined, 'it subscribes first')
@@ -76,7 +76,7 @@ test('G3: a candidate leads after a round without a refusal, and gives way to an
   t.like(take('cancel'), { task: { to: 'other', purpose: 'replica' } })
 })
 
-test('G3: a leader whose follower refuses a notice is a candidate again', (t) => {
+test('G3: a leader becomes a candidate again when a follower rejects its notice', (t) => {
   const { group, step, take, state } = leading()
   step({ kind: 'copied', task: take('copy'), copied: 'all' })
   step({ kind: 'alarm' }, group.dueAt)
@@ -84,7 +84,7 @@ test('G3: a leader whose follower refuses a notice is a candidate again', (t) =>
   t.is(state(), 'candidate active')
 })
 
-test('G19: the old notice of a leader that answers the survey puts no entry in doubt', (t) => {
+test('G19: an earlier notice from a leader that answers the survey marks no message as possibly run', (t) => {
   const legacy = (leader, incarnation, final) => ({ leader, incarnation, running: [], crashes: [], final })
   const doubts = (notice) => {
     const { group, step, look, take } = machine()
@@ -97,7 +97,7 @@ test('G19: the old notice of a leader that answers the survey puts no entry in d
   t.deepEqual([legacy('me', 1), legacy('gone', 3)].map(doubts), [false, true])
 })
 
-test('G19: a holder that has crashed during a stall of the leader may have run the backlog', (t) => {
+test('G19: the backlog is marked as possibly run if a replica crashed while the leader was stalled', (t) => {
   const doubts = (hasStalled) => {
     const { group, mesh, step, look } = leading()
     if (hasStalled) step({ kind: 'stalled', ms: 500 })
@@ -117,7 +117,7 @@ function following() {
   return me
 }
 
-test('G19: a follower keeps the final notice of its former leader, until the next one has queried it', (t) => {
+test("G19: a follower accepts its former leader's final notice only until the next leader has queried it", (t) => {
   const stateAfter = (isQueried) => {
     const { step, look, take } = machine()
     look('new', 'old!', 'me')
@@ -133,7 +133,7 @@ test('G19: a follower keeps the final notice of its former leader, until the nex
   t.deepEqual(stateAfter(true), [false, false, undefined])
 })
 
-test('G6: a follower refuses the survey for 10 s while its copy is only a part', (t) => {
+test("G6: a follower refuses a candidate's survey for 10 s while its backlog is only partly copied", (t) => {
   const { step, take } = following()
   const isRefused = (now) => {
     step({ kind: 'survey', from: 'new', epochs: [] }, now)
@@ -143,7 +143,7 @@ test('G6: a follower refuses the survey for 10 s while its copy is only a part',
   t.deepEqual([1000, 10_999, 11_000].map(isRefused), [true, true, false])
 })
 
-test('G6: a closing follower gives up its epoch for a part only after the drain', (t) => {
+test('G6: a closing follower whose backlog is only partly copied ends only when its drain is over', (t) => {
   const { mesh, step, look, take, state } = following()
   mesh.isClosing = true
   mesh.peers = () => [{ name: 'shop', state: 'alive', link: 'down' }]
@@ -156,7 +156,7 @@ test('G6: a closing follower gives up its epoch for a part only after the drain'
   t.deepEqual(states, ['follower draining', 'relay ended'])
 })
 
-test('G11: a closing leader awaits a whole copy, sends its entries, and ends after the last notice', (t) => {
+test('G11: a closing leader waits for a full copy, hands over its messages, and ends after its last notice', (t) => {
   const { mesh, step, look, take, state } = leading()
   mesh.isClosing = true
   look('me!', 'heir')
@@ -173,7 +173,7 @@ test('G11: a closing leader awaits a whole copy, sends its entries, and ends aft
   t.deepEqual([state(), take('unsubscribe').isLast], ['relay ended', false])
 })
 
-test('G11: the last party keeps its backlog to the end of the drain, and then reports it', (t) => {
+test("G11: a group's last node keeps its backlog until the end of the drain, and then reports it", (t) => {
   const { mesh, step, look, take, state } = leading()
   mesh.isClosing = true
   look('me!')
@@ -185,7 +185,7 @@ test('G11: the last party keeps its backlog to the end of the drain, and then re
   t.deepEqual([state(), take('unsubscribe').isLast], ['relay ended', true])
 })
 
-test('G10: the last party awaits a client of the last leader that is between two nodes', (t) => {
+test("G10: a group's last node keeps draining while a client of the previous leader is failing over", (t) => {
   const { mesh, step, look, take, state } = machine()
   mesh.peers = () => [{ name: 'hub', state: 'alive', announced: {} }]
   look('me')

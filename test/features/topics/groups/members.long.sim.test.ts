@@ -8,7 +8,7 @@ import { scene } from './scene.ts'
 
 const WORK_MS = 2000
 
-test('G7: each message runs once, and other groups and plain subscribers get all', async (t) => {
+test('G7: each message runs once in a group, and other groups and plain subscribers also get all messages', async (t) => {
   const { sim, join, publish, countOf, faults } = await scene(t, ['a', 'b', 'c'])
   for (const name of ['a', 'b', 'c']) await join(name, { ms: 5 })
   const [plain, other] = [[], []] as number[][]
@@ -20,7 +20,7 @@ test('G7: each message runs once, and other groups and plain subscribers get all
   t.deepEqual([plain.length, other.length], [300, 300])
 })
 
-test('G7: a slow member gets fewer messages', async (t) => {
+test('G7: a slow worker of a group gets fewer messages', async (t) => {
   const { join, publish, countOf, faults } = await scene(t, ['a', 'b'])
   await join('a', { ms: 300 })
   await join('b', { ms: 20 })
@@ -29,7 +29,7 @@ test('G7: a slow member gets fewer messages', async (t) => {
   t.true(countOf('a') <= 15)
 })
 
-test('G8: messages of one topic run one after the other, and those of others beside them', async (t) => {
+test("G8: with orderBy: 'topic', messages of one topic run sequentially, and different topics concurrently", async (t) => {
   const { sim, join, publish, runs, faults } = await scene(t, ['a', 'b'])
   await join('a', { ms: 70, concurrency: 4, orderBy: 'topic' })
   await join('b', { ms: 30, concurrency: 4, orderBy: 'topic' })
@@ -39,7 +39,7 @@ test('G8: messages of one topic run one after the other, and those of others bes
   t.deepEqual(await faults(true), {})
 })
 
-test('G8: a header orders messages across topics, and one without it has no order', async (t) => {
+test('G8: orderBy: { header } orders messages across topics, and leaves those without the header unordered', async (t) => {
   const { sim, join, values } = await scene(t, ['a'])
   await join('a', { ms: 100, concurrency: 9, orderBy: { header: 'customer' } })
   const customers = ['ann', 'ann', 'bob', undefined, undefined]
@@ -53,7 +53,7 @@ test('G8: a header orders messages across topics, and one without it has no orde
   t.deepEqual(values(), [0, 2, 3, 4, 1])
 })
 
-test('G8: the oldest member sets the order, and not an older keeper', async (t) => {
+test('G8: a group uses the orderBy of its oldest worker, even if a keepFor() node is older', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['k', 'a'])
   sim.node('k').keepFor('orders/+', { group: 'mail' })
   await sim.run(1000)
@@ -67,7 +67,7 @@ test('G8: the oldest member sets the order, and not an older keeper', async (t) 
   )
 })
 
-test('G7: a loop gets a message when it asks, and one that has not begun gets none', async (t) => {
+test('G7: a group iterator gets messages only on demand, so one that is never read takes none', async (t) => {
   const { sim, publish } = await scene(t, ['a', 'b'])
   const subscribe = (name) => sim.settle(sim.node(name).subscribe('orders/+', { group: 'mail' }))
   const [, read] = [await subscribe('a'), await subscribe('b')]
@@ -80,7 +80,7 @@ test('G7: a loop gets a message when it asks, and one that has not begun gets no
   t.deepEqual(got, [1, 2, 3, 4, 5])
 })
 
-test('G8: a loop keeps its key until its body ends, also when its subscription closes', async (t) => {
+test('G8: a for-await loop holds its ordering key until its body ends, even if its subscription closes', async (t) => {
   const { sim, join, publish, values } = await scene(t, ['a', 'b'])
   const options = { group: 'mail', orderBy: 'topic' } as const
   const messages = await sim.settle(sim.node('a').subscribe('orders/+', options))
@@ -98,7 +98,7 @@ test('G8: a loop keeps its key until its body ends, also when its subscription c
   t.deepEqual(values(), [2])
 })
 
-test('G2: a keeper has what its own node publishes right after keepFor()', async (t) => {
+test('G2: keepFor() keeps the messages that its own node publishes right after the call', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a'])
   await sim.settle(sim.node('shop').publish('other', 0))
   sim.node('shop').keepFor('orders/+', { group: 'mail' })
@@ -107,7 +107,7 @@ test('G2: a keeper has what its own node publishes right after keepFor()', async
   t.deepEqual(await faults(), {})
 })
 
-test('G9: onGap gets a failed message with its value and its error, and the group goes on', async (t) => {
+test('G9: onGap gets a failed message with its value and error, and the group runs the later messages', async (t) => {
   const { join, publish, gaps, faults } = await scene(t, ['a'])
   const error = new Error('no such customer')
   await join('a', { handle: (value) => value === 2 && Promise.reject(error) })
@@ -116,7 +116,7 @@ test('G9: onGap gets a failed message with its value and its error, and the grou
   t.like(gaps[0], { reason: 'failed', group: 'mail', topic: 'orders/0', first: 2, last: 2, value: 2, error })
 })
 
-test('G9: a member that fails while another succeeds is set aside, and tried again', async (t) => {
+test('G9: a worker that fails while another succeeds is avoided, and gets messages again after it recovers', async (t) => {
   const { sim, join, publish, countOf } = await scene(t, ['a', 'b'])
   let isBroken = true
   await join('a', { handle: () => isBroken && Promise.reject(new Error('broken')) })
@@ -129,7 +129,7 @@ test('G9: a member that fails while another succeeds is set aside, and tried aga
   t.true(countOf('a') > 100)
 })
 
-test('G9: when all members fail, none is set aside', async (t) => {
+test('G9: when all workers of a group fail, none is avoided', async (t) => {
   const { sim, join, publish, gaps } = await scene(t, ['a', 'b'])
   for (const name of ['a', 'b']) await join(name, { handle: () => Promise.reject(new Error('broken')) })
   await publish(50)
@@ -137,7 +137,7 @@ test('G9: when all members fail, none is set aside', async (t) => {
   t.is(gaps.length, 50)
 })
 
-test('G9: a message that a member refuses returns to the group', async (t) => {
+test('G9: a message that a worker refuses goes back to the group for another worker', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['a', 'b'])
   const node = sim.node('a')
   let refused = 0
@@ -156,7 +156,7 @@ test('G9: a message that a member refuses returns to the group', async (t) => {
 })
 
 for (const first of ['leader', 'keeper']) {
-  test(`G9: a fatal message runs alone after two crashes, and is a gap after three, with a ${first}`, async (t) => {
+  test(`G9: a poison message runs alone after two worker crashes, and is a "failed" gap after three (${first})`, async (t) => {
     const names = ['a', 'b', 'c', 'd', 'e']
     const { sim, join, publish, runs, gaps } = await scene(t, ['k', ...names])
     if (first === 'keeper') sim.node('k').keepFor('orders/+', { group: 'mail' })
@@ -176,7 +176,7 @@ for (const first of ['leader', 'keeper']) {
   })
 }
 
-test('G9: a fatal message does not take the backlog of two members that restart', async (t) => {
+test('G9: a poison message that keeps crashing two restarting workers loses no other message', async (t) => {
   const { sim, publish, gaps } = await scene(t, ['a', 'b'])
   const handled = new Set<number>()
   const down = new Set<string>()
@@ -197,7 +197,7 @@ test('G9: a fatal message does not take the backlog of two members that restart'
   t.deepEqual([handled.size, gaps.map(({ reason, value }) => [reason, value])], [49, [['failed', 5]]])
 })
 
-test('G9: a partition is no crash of a message', async (t) => {
+test('G9: workers lost to a partition do not count as crashes that make a message fail', async (t) => {
   const names = ['a', 'b', 'c', 'd']
   const { sim, join, publish, runs, gaps } = await scene(t, ['k', ...names])
   sim.node('k').keepFor('orders/+', { group: 'mail' })
@@ -216,7 +216,7 @@ test('G9: a partition is no crash of a message', async (t) => {
   t.deepEqual([new Set(runs.map(({ by }) => by)).size, gaps], [4, []])
 })
 
-test('G7: a message that expires in the backlog is a gap, and does not run', async (t) => {
+test('G7: a message that expires in the backlog is reported as an "expired" gap, and does not run', async (t) => {
   const { sim, join, values, gaps } = await scene(t, ['a'])
   await join('a', { ms: 500 })
   for (const value of [1, 2]) await sim.settle(sim.node('shop').publish('orders/1', value, { expiry: 200 }))
@@ -224,7 +224,7 @@ test('G7: a message that expires in the backlog is a gap, and does not run', asy
   t.deepEqual([values(), gaps.map(({ reason, first }) => [reason, first])], [[1], [['expired', 2]]])
 })
 
-test('bad options of a group are refused with the cure', async (t) => {
+test('subscribe() and keepFor() reject invalid group options with a remedy', async (t) => {
   const { sim } = await scene(t, [])
   const node = sim.node('shop')
   for (const party of [node, await sim.client({ seeds: ['shop'] })]) {
@@ -252,7 +252,7 @@ for (const [mesh, options] of [
   ['seeds', { seeds: ['shop'] }],
   ['a peers file', {}],
 ] as const) {
-  test(`G3: a member that starts by ${mesh} waits for a leader that computes`, async (t) => {
+  test(`G3: a worker that joins through ${mesh} waits for a group leader whose event loop is blocked`, async (t) => {
     const { sim, join, publish, faults } = await scene(t, ['a', 'b'], options)
     await join('a', { ms: 100, orderBy: 'topic' })
     await sim.stop('b')

@@ -40,7 +40,7 @@ async function stuck(t, kind, hang = never) {
 }
 
 for (const kind of ['node', 'client']) {
-  test(`G20: with prefetch, a handler or loop of a ${kind} waits for no round trip`, async (t) => {
+  test(`G20: with prefetch, a ${kind}'s handler or loop waits for no round trip between messages`, async (t) => {
     for (const [prefetch, isLoop, least, most] of [
       [0, false, 2800, 3100],
       [256, false, 1980, 2050],
@@ -62,7 +62,7 @@ for (const kind of ['node', 'client']) {
     }
   })
 
-  test(`G20: what waits behind a hanging handler of a ${kind} goes to another member`, async (t) => {
+  test(`G20: messages prefetched behind a ${kind}'s hung handler go to another worker`, async (t) => {
     const { sim, join, runs, faults, countOf } = await stuck(t, kind)
     await join('b', { prefetch: 256 })
     await sim.run(400)
@@ -70,7 +70,7 @@ for (const kind of ['node', 'client']) {
     t.deepEqual([await faults(), flagged(runs)], [{}, []])
   })
 
-  test(`G20: a ${kind} that closes gives back at once what has not begun`, async (t) => {
+  test(`G20: closing a ${kind} or its subscription returns unstarted prefetched messages to the group at once`, async (t) => {
     for (const how of ['subscription', 'party']) {
       const { sim, join, runs, member, subscription } = await stuck(t, kind)
       await join('b', { concurrency: 400 })
@@ -86,7 +86,7 @@ for (const kind of ['node', 'client']) {
   })
 }
 
-test('G20: a loop that breaks leaves the prefetched messages to the group', async (t) => {
+test('G20: break in a for-await loop returns the prefetched messages to the group', async (t) => {
   const { sim, join, publish, values, runs } = await kept(t)
   await publish(200)
   const messages = await sim.settle(sim.node('a').subscribe('orders/+', { group: 'mail', prefetch: 64 }))
@@ -99,14 +99,14 @@ test('G20: a loop that breaks leaves the prefetched messages to the group', asyn
   t.deepEqual([values().length, Math.min(...values()), flagged(runs)], [50, 151, []])
 })
 
-test('G20: the figures show the slots, and count prefetched messages as waiting', async (t) => {
+test("G20: group statistics show each worker's slots, and count prefetched messages as waiting", async (t) => {
   const { sim, figures } = await stuck(t, 'node')
   t.like(await figures(), { running: 1, workers: [{ slots: 1, running: 1 }] })
   await sim.run(500)
   t.like(await figures(), { running: 1, waiting: 200 })
 })
 
-test('G20: a free slot comes before prefetch, and a slow member takes nothing ahead', async (t) => {
+test('G20: a free worker slot is filled before any prefetch buffer, and a slow worker prefetches nothing', async (t) => {
   const { sim, join, publish, runs, countOf } = await kept(t)
   await join('a', { ms: 5, prefetch: 64 })
   await publish(100)
@@ -122,7 +122,7 @@ test('G20: a free slot comes before prefetch, and a slow member takes nothing ah
   t.deepEqual([runs.length, overtaken.filter((count) => count > 12)], [505, []])
 })
 
-test('G20: order by key holds through give-backs and changes of the leader', async (t) => {
+test('G20: orderBy holds when prefetched messages are returned and the group leader changes', async (t) => {
   const names = ['a', 'b', 'c']
   const { sim, join, publish, runs, faults } = await scene(t, names, { network: { delayMs: [1, 8] } })
   const handle = (value) => value % 97 === 0 && sim.sleep(PAUSES_MS.long)
@@ -139,7 +139,7 @@ test('G20: order by key holds through give-backs and changes of the leader', asy
   t.deepEqual([await faults(true), flagged(runs)], [{}, []])
 })
 
-test('G20: a message that expires while it waits at a member is a gap', async (t) => {
+test('G20: a message that expires in a worker\'s prefetch buffer is reported as an "expired" gap', async (t) => {
   const { sim, join, publish, values, gaps } = await kept(t, ['a'])
   await join('a', { prefetch: 8, handle: (value) => value === 41 && sim.sleep(PAUSES_MS.short) })
   await publish(40)
@@ -157,7 +157,7 @@ test('G20: a message that expires while it waits at a member is a gap', async (t
   )
 })
 
-test('G20: a member that goes on after a freeze starts nothing that waited', async (t) => {
+test('G20: a worker that resumes after a freeze starts none of its prefetched messages', async (t) => {
   const { sim, join, runs, countOf } = await stuck(t, 'node', (sim) => sim.sleep(PAUSES_MS.short, 'a'))
   sim.pause('a')
   await join('b', { concurrency: 400 })
@@ -168,7 +168,7 @@ test('G20: a member that goes on after a freeze starts nothing that waited', asy
 })
 
 for (const first of ['keeper', 'member']) {
-  test(`G20: only the fatal message fails, and all its neighbors run, with a ${first}`, async (t) => {
+  test(`G20: with prefetch, only a poison message fails, and all others run (leader: a ${first})`, async (t) => {
     const names = ['a', 'b', 'c', 'd', 'e']
     const { sim, join, publish, runs, gaps } = await (first === 'keeper'
       ? kept(t, names)
@@ -190,7 +190,7 @@ for (const first of ['keeper', 'member']) {
   })
 }
 
-test('G20: a broken handler does not fail what waits, and scattered failures set no member aside', async (t) => {
+test('G20: a broken handler is avoided before it fails its prefetched messages, but scattered failures are not', async (t) => {
   for (const [fails, most] of [
     [(value) => value >= 200, 12],
     [(value) => value % 8 === 0, 50],
@@ -229,16 +229,16 @@ function dealt(crashes, running = []) {
   return seat.batch.map(({ seq }) => seq)
 }
 
-test('G20: an entry that was in a crash gets only a free slot, but does not run alone', (t) => {
+test('G20: GroupDispatcher never prefetches a message involved in one crash, but runs it beside others', (t) => {
   t.deepEqual(dealt({}), [1, 2, 3, 4])
   t.deepEqual(dealt({ 1: 1, 2: 1, 3: 1, 4: 1 }), [1, 2])
 })
 
-test('G9: after two crashes, an entry stays alone also under a new leader', (t) => {
+test('G9: GroupDispatcher runs a message alone after two crashes, even under a new leader', (t) => {
   t.deepEqual([dealt({ 1: 2 }), dealt({ 1: 2 }, [1])], [[1], []])
 })
 
-test('G20: a message that is taken away while it waits does not start', (t) => {
+test('G20: a message removed from PrefetchBuffer does not start', (t) => {
   const started = []
   let load = 0
   const start = ({ seq }) => {
@@ -254,7 +254,7 @@ test('G20: a message that is taken away while it waits does not start', (t) => {
   t.deepEqual([started, prefetch.held], [[1, 3], []])
 })
 
-test('G20: at most 1 MiB waits at a member', async (t) => {
+test('G20: a worker prefetches at most 1 MiB of messages', async (t) => {
   const { sim, join, publish, runs } = await kept(t)
   await publish(200)
   for (let count = 0; count < 16; count += 1) void sim.node('shop').publish('orders/0', Buffer.alloc(200_000))
@@ -269,7 +269,7 @@ test('G20: at most 1 MiB waits at a member', async (t) => {
   t.true(length > 1 && length <= 6, `${length} were repeated`)
 })
 
-test('prefetch is a whole number, and needs a group', async (t) => {
+test('prefetch must be an integer from 0 to 1024, and is ignored with a warning without a group', async (t) => {
   const { sim } = await scene(t, [])
   const subscribe = (options) => sim.settle(sim.node('shop').subscribe('orders/+', () => {}, options))
   for (const prefetch of [-1, 1.5, 1025, '8', true, null, Number.NaN]) {

@@ -16,7 +16,7 @@ const unflagged = (runs) =>
 const cutOffs = (sim) =>
   sim.trace.join('\n').match(/Handlers of groups that still ran .* cut off: \d+/g) ?? []
 
-test('G19: signal and repeated are not enumerable, and a plain subscription has neither', async (t) => {
+test("G19: a group message's signal and repeated are not enumerable, and a plain message has neither", async (t) => {
   const { sim, join, publish, runs } = await scene(t, ['a'])
   await join('a')
   const loop = await sim.settle(sim.node('a').subscribe('orders/+', { group: 'loop' }))
@@ -45,7 +45,7 @@ const CLOSES = {
 }
 
 for (const [how, close] of Object.entries(CLOSES)) {
-  test(`G17: a handler or loop that ${how} cuts off gets its signal, one warning and no gap`, async (t) => {
+  test(`G17: a handler or loop that close() cuts off through ${how} gets an aborted signal, one warning and no gap`, async (t) => {
     for (const kind of ['leader', 'follower', 'client', 'leader loop', 'client loop']) {
       const { sim, join, publish, runs, gaps } = await scene(t, ['a', 'b'])
       if (!kind.startsWith('leader')) sim.node('b').keepFor('orders/+', { group: 'mail' })
@@ -71,7 +71,7 @@ for (const [how, close] of Object.entries(CLOSES)) {
   })
 }
 
-test('G17: a subscription that closes leaves its handler the message', async (t) => {
+test('G17: closing a group subscription lets its running handler finish, without aborting its signal', async (t) => {
   const { sim, join, publish, runs, faults } = await scene(t, ['a', 'b'])
   const first = await join('a', { ms: 2000 })
   await publish(1)
@@ -80,7 +80,7 @@ test('G17: a subscription that closes leaves its handler the message', async (t)
   t.deepEqual([await faults(), runs[0].about.signal.aborted, cutOffs(sim)], [{}, false, []])
 })
 
-test('G19: no message is repeated through a rolling restart with a backlog', async (t) => {
+test('G19: no message is redelivered or flagged as repeated in a rolling restart with a backlog', async (t) => {
   const names = ['a', 'b', 'c', 'd']
   const { sim, join, publish, runs, faults } = await scene(t, names, { network: { delayMs: [1, 8] } })
   for (const name of names) await join(name, { ms: 200, concurrency: 2 })
@@ -95,7 +95,7 @@ test('G19: no message is repeated through a rolling restart with a backlog', asy
   t.false(runs.some(({ about }) => about.signal.aborted))
 })
 
-test('G19: after the crash of a member, only its message is repeated, also under the next leader', async (t) => {
+test('G19: after a worker crashes, only its message is flagged as repeated, even under the next leader', async (t) => {
   const { sim, join, publish, runs } = await scene(t, ['k', 'l', 'a', 'b'])
   for (const name of ['k', 'l']) {
     sim.node(name).keepFor('orders/+', { group: 'mail' })
@@ -112,7 +112,7 @@ test('G19: after the crash of a member, only its message is repeated, also under
   t.deepEqual([runs.length, flagged(runs)], [4, [1]])
 })
 
-test('G19: after the crash of the leader, its backlog is repeated, and later messages are not', async (t) => {
+test('G19: after the leader crashes, redelivered messages are flagged as repeated, and later ones are not', async (t) => {
   const { sim, join, publish, runs } = await scene(t, ['a', 'b'])
   for (const name of ['a', 'b']) await join(name, { ms: 5, concurrency: 4 })
   await sim.run(500)
@@ -128,7 +128,7 @@ test('G19: after the crash of the leader, its backlog is repeated, and later mes
 })
 
 for (const kind of ['leader', 'follower', 'client']) {
-  test(`G17: a frozen ${kind} learns that another member has its message, and does not fail it`, async (t) => {
+  test(`G17: a frozen ${kind} whose message was redelivered gets an ABORTED signal, and reports no failure`, async (t) => {
     const { sim, join, publish, runs, gaps } = await scene(t, ['a', 'b'])
     if (kind !== 'leader') sim.node('b').keepFor('orders/+', { group: 'mail' })
     await sim.run(500)
@@ -151,7 +151,7 @@ for (const kind of ['leader', 'follower', 'client']) {
   })
 }
 
-test('G17: a handler whose message was taken keeps its slot', async (t) => {
+test('G17: a handler keeps its slot after its message was redelivered to another worker', async (t) => {
   const { sim, join, publish, countOf } = await scene(t, ['a', 'b'])
   sim.node('b').keepFor('orders/+', { group: 'mail' })
   await sim.run(500)
@@ -175,7 +175,7 @@ for (const [role, away] of [
 ]) {
   for (const isClient of [false, true]) {
     const who = `${isClient ? 'the client of a' : 'a'} ${role}`
-    test(`G18: ${who} that returns from a partition repeats nothing, although it meets the shop first`, async (t) => {
+    test(`G18: ${who} that returns from a partition repeats no message, even if it reaches the publisher first`, async (t) => {
       const names = ['a', 'b', 'c', 'd']
       const { sim, join, publish, faults } = await scene(t, names)
       const side = [away]
@@ -201,7 +201,7 @@ for (const [role, away] of [
     })
   }
 
-  test(`G18: a ${role} that was frozen while it waited repeats nothing`, async (t) => {
+  test(`G18: an idle ${role} that resumes after a freeze repeats no message`, async (t) => {
     const names = ['a', 'b', 'c', 'd']
     const { sim, join, publish, faults } = await scene(t, names)
     for (const name of names) await join(name, { concurrency: 4 })
@@ -215,7 +215,7 @@ for (const [role, away] of [
   })
 }
 
-test('G18: a party that stays away holds the group up only for a moment', async (t) => {
+test("G18: a worker that stays frozen delays its group's messages only briefly", async (t) => {
   const { sim, join, publish, runs } = await scene(t, ['a', 'b', 'other'])
   for (const name of ['a', 'b']) await join(name)
   sim.pause('b')
@@ -228,7 +228,7 @@ test('G18: a party that stays away holds the group up only for a moment', async 
   t.is(runs.length, 1)
 })
 
-test('G19: an older member that closes during its first greeting makes no message repeated', async (t) => {
+test('G19: an older worker that closes during its first handshake causes no message to be flagged as repeated', async (t) => {
   const options = { clocks: { b: { wallAheadMs: -60_000 } }, network: { delayMs: [10, 10] } }
   const { sim, join, publish, runs } = await scene(t, ['a', 'b'], options)
   await sim.stop('b')
@@ -251,7 +251,7 @@ for (const [how, joinsBefore, away] of [
   ['a hang, beside its follower', true, (sim) => sim.stall('a', 25_000)],
   ['a short freeze', true, (sim) => [sim.pause('a'), sim.after(7000, () => sim.resume('a'))]],
 ])
-  test(`G19: a leader that resumes after ${how} marks what a departed worker has run`, async (t) => {
+  test(`G19: a leader that resumes after ${how} flags as repeated what a departed worker ran`, async (t) => {
     const { sim, join, publish, runs } = await scene(t, ['a', 'b'])
     await join('a', { ms: 100 })
     if (joinsBefore) await join('b', { ms: 100 })
@@ -267,7 +267,7 @@ for (const [how, joinsBefore, away] of [
     t.deepEqual(unflagged(runs), [])
   })
 
-test('G19: what is published just after a partition is marked, since the other side may still lead', async (t) => {
+test('G19: a message published just after a partition heals is flagged as repeated, and a later one is not', async (t) => {
   const { sim, join, publish, runs } = await scene(t, ['a', 'b'])
   for (const name of ['a', 'b']) await join(name)
   sim.partition(['a'], ['b', 'shop'])

@@ -31,72 +31,92 @@ function both(title, nodes, check) {
     })
 }
 
-both('a holder confirms, also at the own node', ['a'], async (t, { sim, join, order, values }) => {
-  const worker = await join('a')
-  t.deepEqual(await order(1), { seq: 1, ok: true, acked: ['a'], behind: [] })
-  await sim.run(100)
-  worker.close()
-  await sim.run(1000)
-  await join('shop')
-  t.like(await order(2, { retain: true }), { ok: true, acked: ['shop'], unsaved: [] })
-  t.like(await order(3, { expiry: 5000 }), { ok: true })
-  await sim.run(100)
-  t.deepEqual(values(), [1, 2, 3])
-})
+both(
+  'until: { group } resolves when a remote or local replica confirms',
+  ['a'],
+  async (t, { sim, join, order, values }) => {
+    const worker = await join('a')
+    t.deepEqual(await order(1), { seq: 1, ok: true, acked: ['a'], behind: [] })
+    await sim.run(100)
+    worker.close()
+    await sim.run(1000)
+    await join('shop')
+    t.like(await order(2, { retain: true }), { ok: true, acked: ['shop'], unsaved: [] })
+    t.like(await order(3, { expiry: 5000 }), { ok: true })
+    await sim.run(100)
+    t.deepEqual(values(), [1, 2, 3])
+  },
+)
 
-both('without a matching group, nothing is published', ['a'], async (t, { sim, join, order, party }) => {
-  const seen = []
-  await sim.settle(sim.node('a').subscribe('#', (value) => seen.push(value)))
-  await join('a', { group: 'bills' })
-  await sim.settle(sim.node('a').subscribe('other/+', () => {}, { group: 'mail' }))
-  const error = await order(1, { retain: true })
-  t.like(error, { code: 'NO_PROVIDER', ...UNPUBLISHED })
-  t.regex(error.message, /no live node holds the group "mail" for this topic; check its name/)
-  t.is(await sim.settle(party.retained('orders/1')), undefined)
-  t.like(await order(2, {}, 'other/1'), { ok: true })
-  t.deepEqual(seen, [2])
-})
+both(
+  'until: { group } gives NO_PROVIDER without a matching group',
+  ['a'],
+  async (t, { sim, join, order, party }) => {
+    const seen = []
+    await sim.settle(sim.node('a').subscribe('#', (value) => seen.push(value)))
+    await join('a', { group: 'bills' })
+    await sim.settle(sim.node('a').subscribe('other/+', () => {}, { group: 'mail' }))
+    const error = await order(1, { retain: true })
+    t.like(error, { code: 'NO_PROVIDER', ...UNPUBLISHED })
+    t.regex(error.message, /no live node holds the group "mail" for this topic; check its name/)
+    t.is(await sim.settle(party.retained('orders/1')), undefined)
+    t.like(await order(2, {}, 'other/1'), { ok: true })
+    t.deepEqual(seen, [2])
+  },
+)
 
-both('a keeper counts once its group has had a worker', ['k', 'l', 'a'], async (t, { sim, join, order }) => {
-  sim.node('k').keepFor('orders/+', { group: 'mail' })
-  sim.node('shop').keepFor('#', { group: 'mail' })
-  const error = await order(1)
-  t.like(error, { code: 'NO_PROVIDER', ...UNPUBLISHED })
-  t.regex(error.message, /has never had a worker/)
-  await join('a')
-  await sim.stop('a')
-  t.like(await order(2), { ok: true, acked: ['k'] })
-  sim.node('l').keepFor('orders/+', { group: 'mail' })
-  await sim.run(1000)
-  await sim.stop('k')
-  t.like(await order(3), { ok: true, acked: ['l'] })
-})
+both(
+  'a keeper satisfies until: { group } only once the group has had a worker',
+  ['k', 'l', 'a'],
+  async (t, { sim, join, order }) => {
+    sim.node('k').keepFor('orders/+', { group: 'mail' })
+    sim.node('shop').keepFor('#', { group: 'mail' })
+    const error = await order(1)
+    t.like(error, { code: 'NO_PROVIDER', ...UNPUBLISHED })
+    t.regex(error.message, /has never had a worker/)
+    await join('a')
+    await sim.stop('a')
+    t.like(await order(2), { ok: true, acked: ['k'] })
+    sim.node('l').keepFor('orders/+', { group: 'mail' })
+    await sim.run(1000)
+    await sim.stop('k')
+    t.like(await order(3), { ok: true, acked: ['l'] })
+  },
+)
 
-both('a full keeper gets nothing, and all that it confirmed runs', ['k', 'a'], async (t, parts) => {
-  const { sim, join, order, runs } = parts
-  sim.node('k').keepFor('orders/+', { group: 'mail' })
-  await join('a')
-  await sim.stop('a')
-  for (const _ of numbers(20)) t.like(await order(MIB), { ok: true })
-  t.like(await order(MIB), { code: 'QUEUE_FULL', ...UNPUBLISHED })
-  await join('k')
-  t.like(await order(MIB), { ok: true, seq: 21 })
-  await sim.run(1000)
-  t.is(runs.length, 21)
-})
+both(
+  'a full keeper causes QUEUE_FULL, and all messages that it confirmed run',
+  ['k', 'a'],
+  async (t, parts) => {
+    const { sim, join, order, runs } = parts
+    sim.node('k').keepFor('orders/+', { group: 'mail' })
+    await join('a')
+    await sim.stop('a')
+    for (const _ of numbers(20)) t.like(await order(MIB), { ok: true })
+    t.like(await order(MIB), { code: 'QUEUE_FULL', ...UNPUBLISHED })
+    await join('k')
+    t.like(await order(MIB), { ok: true, seq: 21 })
+    await sim.run(1000)
+    t.is(runs.length, 21)
+  },
+)
 
-both('a keeper on a busy event loop is known to be full when it confirms', ['k', 'a'], async (t, parts) => {
-  const { sim, join, order } = parts
-  sim.node('k').keepFor('orders/+', { group: 'mail' })
-  await join('a')
-  await sim.stop('a')
-  for (const _ of numbers(19)) await order(MIB)
-  withholdMetadataTurn(sim.node('k'))
-  t.like(await order(MIB), { ok: true })
-  t.like(await order(MIB), { code: 'QUEUE_FULL', ...UNPUBLISHED })
-})
+both(
+  'a keeper that just filled up causes QUEUE_FULL before its metadata says so',
+  ['k', 'a'],
+  async (t, parts) => {
+    const { sim, join, order } = parts
+    sim.node('k').keepFor('orders/+', { group: 'mail' })
+    await join('a')
+    await sim.stop('a')
+    for (const _ of numbers(19)) await order(MIB)
+    withholdMetadataTurn(sim.node('k'))
+    t.like(await order(MIB), { ok: true })
+    t.like(await order(MIB), { code: 'QUEUE_FULL', ...UNPUBLISHED })
+  },
+)
 
-both('a holder that computes confirms late, or the outcome is unknown', ['a'], async (t, parts) => {
+both('a stalled replica confirms late, or publish() rejects with TIMEOUT', ['a'], async (t, parts) => {
   const { sim, join, order, values } = parts
   await join('a')
   await sim.run(100)
@@ -108,14 +128,18 @@ both('a holder that computes confirms late, or the outcome is unknown', ['a'], a
   t.deepEqual(values(), [1, 2])
 })
 
-both('a holder that leaves does not count', ['a'], async (t, { sim, join, order, values }) => {
-  await join('a', { ms: 20_000 })
-  await order(1)
-  void sim.node('a').close({ drain: 30_000 })
-  await sim.run(100)
-  t.like(await order(2), { code: 'NO_PROVIDER', ...UNPUBLISHED })
-  t.deepEqual(values(), [1])
-})
+both(
+  'until: { group } gives NO_PROVIDER if the only replica is closing',
+  ['a'],
+  async (t, { sim, join, order, values }) => {
+    await join('a', { ms: 20_000 })
+    await order(1)
+    void sim.node('a').close({ drain: 30_000 })
+    await sim.run(100)
+    t.like(await order(2), { code: 'NO_PROVIDER', ...UNPUBLISHED })
+    t.deepEqual(values(), [1])
+  },
+)
 
 /** The last replica begins to close while three messages are on their way. Each handler takes `ms`. */
 async function closeUnderway(t, { ms, drain, hasSuccessor = false }) {
@@ -135,17 +159,17 @@ async function closeUnderway(t, { ms, drain, hasSuccessor = false }) {
 
 for (const ms of [0, 30, 370, 1500])
   for (const hasSuccessor of [false, true])
-    test(`G16: a replica that began to close confirms what it ${hasSuccessor ? 'hands over' : 'finishes'} (${ms} ms each)`, async (t) => {
+    test(`G16: a closing replica confirms in-flight messages that it ${hasSuccessor ? 'hands over' : 'finishes'} (${ms} ms per message)`, async (t) => {
       const found = await closeUnderway(t, { ms, drain: 10_000, hasSuccessor })
       t.deepEqual(found, { results: [true, true, true], ran: [0, 1, 2] })
     })
 
-test('G16: a replica that began to close does not confirm what its drain cuts off', async (t) => {
+test("G16: publish() rejects with TIMEOUT for in-flight messages that a closing replica's drain cuts off", async (t) => {
   const { results } = await closeUnderway(t, { ms: 400, drain: 600 })
   t.deepEqual(results, [true, 'TIMEOUT', 'TIMEOUT'])
 })
 
-test('G16: a message for a late successor waits until it also reaches the closing leader', async (t) => {
+test('G16: a message confirmed by a late successor is also sent to the closing leader', async (t) => {
   const { sim, join, publish, values } = await scene(t, ['a', 'b'])
   await join('a', { ms: 8000 })
   await publish(1)
@@ -161,31 +185,35 @@ test('G16: a message for a late successor waits until it also reaches the closin
   t.deepEqual(values(), [1, 2])
 })
 
-both('a rolling restart of the holders rejects nothing', ['a', 'b'], async (t, parts) => {
-  const { sim, join, party, values } = parts
-  for (const name of ['a', 'b']) await join(name, { ms: 5 })
-  const results = []
-  const tick = () => {
-    results.push(party.publish('orders/1', results.length, MAIL).catch((error) => error))
-    if (results.length < 400) sim.after(10, tick)
-  }
-  tick()
-  for (const name of ['a', 'b', 'a']) {
-    await sim.run(300)
-    await sim.stop(name)
-    await sim.restart(name)
-    await join(name, { ms: 5 })
-  }
-  await sim.runUntil(() => results.length === 400)
-  t.deepEqual(
-    (await sim.settle(Promise.all(results))).filter(({ ok }) => !ok),
-    [],
-  )
-  await sim.run(3000)
-  t.is(new Set(values()).size, 400)
-})
+both(
+  'no publish() with until: { group } fails in a rolling restart of replicas',
+  ['a', 'b'],
+  async (t, parts) => {
+    const { sim, join, party, values } = parts
+    for (const name of ['a', 'b']) await join(name, { ms: 5 })
+    const results = []
+    const tick = () => {
+      results.push(party.publish('orders/1', results.length, MAIL).catch((error) => error))
+      if (results.length < 400) sim.after(10, tick)
+    }
+    tick()
+    for (const name of ['a', 'b', 'a']) {
+      await sim.run(300)
+      await sim.stop(name)
+      await sim.restart(name)
+      await join(name, { ms: 5 })
+    }
+    await sim.runUntil(() => results.length === 400)
+    t.deepEqual(
+      (await sim.settle(Promise.all(results))).filter(({ ok }) => !ok),
+      [],
+    )
+    await sim.run(3000)
+    t.is(new Set(values()).size, 400)
+  },
+)
 
-both('a burst beyond all windows waits for slow workers, in order', ['a'], async (t, parts) => {
+both('a burst beyond the flow control windows waits for a slow worker, in order', ['a'], async (t, parts) => {
   const { sim, join, party, values } = parts
   await join('a', { ms: 20 })
   const scan = Buffer.alloc(8000)
@@ -198,7 +226,7 @@ both('a burst beyond all windows waits for slow workers, in order', ['a'], async
   )
 })
 
-test('G16: a burst for a holder that hangs rejects within 10 s, also what still waits', async (t) => {
+test('G16: a burst of publish() calls to a hung replica rejects within 10 s, including the unsent ones', async (t) => {
   const { sim, join } = await scene(t, ['a'])
   await join('a')
   await sim.settle(sim.node('shop').publish('orders/1', 0, MAIL))
@@ -212,7 +240,7 @@ test('G16: a burst for a holder that hangs rejects within 10 s, also what still 
   await sim.run(25_000)
 })
 
-test('G16: a script waits for its mesh, and its messages keep their order', async (t) => {
+test("G16: a new node's publish() with until: { group } waits to discover the group, and keeps the order", async (t) => {
   const { sim, join, values } = await scene(t, ['a'], SEEDS)
   await join('a', { orderBy: { header: 'customer' } })
   await sim.run(100)
@@ -231,7 +259,7 @@ test('G16: a script waits for its mesh, and its messages keep their order', asyn
   t.like(await outcomeOf(sim, lost.publish('orders/1', 1, MAIL)), { code: 'NO_PROVIDER', ...UNPUBLISHED })
 })
 
-test('G16: a missing group delays only later messages on its topic', async (t) => {
+test('G16: a publish() that waits for a missing group delays only later messages on the same topic', async (t) => {
   const { sim, join } = await scene(t, ['a'])
   const shop = sim.node('shop')
   await sim.settle(shop.ready())
@@ -241,7 +269,7 @@ test('G16: a missing group delays only later messages on its topic', async (t) =
   t.like(await sim.settle(Promise.all(all)), [{ seq: 1, ok: true }, { seq: 2 }])
 })
 
-test('G16: close() waits for the confirmation, and the end of its drain settles the rest', async (t) => {
+test("G16: close() waits for a group's confirmation, and rejects pending publishes with CLOSED after the drain", async (t) => {
   const { sim, join } = await scene(t, ['a', 'b'])
   await join('a')
   const confirmed = sim.node('b').publish('orders/1', 1, MAIL)
@@ -259,7 +287,7 @@ test('G16: close() waits for the confirmation, and the end of its drain settles 
   await sim.run(5000)
 })
 
-both('a wrong group is refused with the cure', [], async (t, { order }) => {
+both('an invalid until: { group } rejects with INVALID_ARGUMENT and a remedy', [], async (t, { order }) => {
   for (const [until, message] of [
     ['group:mail', /or \{ group: 'mail' \}; found group:mail/],
     [null, /found null/],

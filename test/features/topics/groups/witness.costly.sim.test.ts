@@ -12,7 +12,7 @@ for (const [end, next, expected] of [
   ['crash', 'shop', ['group-lost']],
   ['stop', 'a', []],
 ])
-  test(`G21: after a ${end} of the only worker, the next one at "${next}" gets ${expected[0] ?? 'no gap'}`, async (t) => {
+  test(`G21: after a ${end} of a group's only worker, the next worker on node "${next}" gets ${expected[0] ?? 'no gap'}`, async (t) => {
     const { sim, join, gaps } = await scene(t, ['a'])
     await join('a')
     await sim.run(1000)
@@ -27,7 +27,7 @@ for (const [end, next, expected] of [
     t.deepEqual(warningsOf(sim, /All replicas|no worker/), [])
   })
 
-test('G21: a member that was blocked during the election reports the loss itself', async (t) => {
+test('G21: the loss of all replicas is reported once, even if the surviving node stalled during the election', async (t) => {
   const { sim, join, gaps } = await scene(t, ['a', 'b'])
   await join('a')
   await sim.run(1000)
@@ -54,7 +54,7 @@ for (const keeps of [false, true])
     if (keeps) t.deepEqual(await faults(), {})
   })
 
-test('G21: the epochs give way when other metadata needs their space', async (t) => {
+test("G21: a group's epoch is dropped from the node metadata when other metadata needs the space", async (t) => {
   const { sim, join } = await scene(t, ['a'])
   await join('a')
   const fieldCount = () => sim.node('a').members()[0].announced['zmqnet.groups'][0].length
@@ -65,7 +65,7 @@ test('G21: the epochs give way when other metadata needs their space', async (t)
   t.is(fieldCount(), 4)
 })
 
-test('G21: a reported loss is not reported again after a planned stop', async (t) => {
+test('G21: a "group-lost" gap is not reported again after a worker\'s graceful restart', async (t) => {
   // In some seeds, the GOODBYE overtakes the last listing of the replica.
   for (let seed = 0; seed < 12; seed += 1) {
     await using sim = await simulate({ seed, nodes: ['hub', 'first', 'second'], seeds: ['hub'] })
@@ -87,7 +87,7 @@ test('G21: a reported loss is not reported again after a planned stop', async (t
   }
 })
 
-test('G21: a backlog that ends beside a blocked keeper without a copy is a gap', async (t) => {
+test('G21: closing the last replica while the new keeper stalls without a copy causes a "group-lost" gap', async (t) => {
   for (const count of [20, 0]) {
     await using sim = await simulate({ seed: 0, nodes: ['shop', 'old', 'new', 'mailer'] })
     const gaps = []
@@ -116,7 +116,7 @@ for (const [name, warns] of [
   ['shop', true],
   ['bystander', false],
 ])
-  test(`G21: after a crash of the only worker, ${warns ? 'a publisher warns' : 'a bystander is silent'} at its close`, async (t) => {
+  test(`G21: after a group's only worker crashes with a backlog, ${warns ? 'a publisher warns' : 'a bystander is silent'} on close()`, async (t) => {
     const { sim, join, publish } = await scene(t, ['a', 'bystander'])
     await join('a', { ms: 60_000 })
     await publish(3)
@@ -128,7 +128,7 @@ for (const [name, warns] of [
   })
 
 for (const ageMs of [0, 60_000])
-  test(`G21: a listed machine that is off does not mute the warning of no worker after ${ageMs} ms`, async (t) => {
+  test(`G21: an offline node in the peers file does not suppress the "no worker" warning (after ${ageMs} ms)`, async (t) => {
     const { sim, join, publish, values } = await scene(t, ['a', 'off'], { secure: true })
     for (const name of ['off', 'shop']) sim.crash(name)
     sim.partition(['off'], ['shop', 'a'])
@@ -147,7 +147,7 @@ for (const ageMs of [0, 60_000])
     t.deepEqual([values().length, warningsOf(sim, /no worker/).length], [0, 1])
   })
 
-test('G21: a deferred warning of no worker comes when the unreachable replica turns out dead', async (t) => {
+test('G21: a deferred "no worker" warning is logged once the unreachable replica turns out to be dead', async (t) => {
   const { sim, join, publish } = await scene(t, ['a'])
   await join('a')
   await sim.run(1000)
@@ -178,7 +178,7 @@ async function publishEarly(t) {
 }
 
 for (const end of ['has met the mesh', 'closes'])
-  test(`G21: a node that publishes once while it meets the mesh warns of no worker when it ${end}`, async (t) => {
+  test(`G21: a node that publishes during discovery logs the "no worker" warning when it ${end}`, async (t) => {
     const { sim, script, published } = await publishEarly(t)
     t.is(hostOf(script).discovery, 'meeting')
     await sim.run(30)
@@ -188,7 +188,7 @@ for (const end of ['has met the mesh', 'closes'])
     t.is(warningsOf(sim, /script .*no worker/).length, 1)
   })
 
-test('G21: a worker that starts later at a known member does not cancel the warning of an early node', async (t) => {
+test('G21: a worker that starts later does not cancel the "no worker" warning for a publish during discovery', async (t) => {
   const { sim, join, script, published } = await publishEarly(t)
   await sim.run(100)
   await join('shop')

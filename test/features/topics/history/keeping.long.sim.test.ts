@@ -40,7 +40,7 @@ function listen(node: Node, filter: string, history = 0) {
   return { values, abouts, gaps }
 }
 
-test('a dashboard that starts an hour after its sensors shows the current value of each', async (t) => {
+test('a subscription with history: 1 gets the last value of each topic, even an hour after it was published', async (t) => {
   await using sim = await simulate({ nodes: ['sensor', 'dashboard'], seed: 1 })
   for (let index = 0; index < 3; index += 1) {
     for (const topic of ['site/a', 'site/b']) await sim.node('sensor').publish(topic, index)
@@ -57,7 +57,7 @@ test('a dashboard that starts an hour after its sensors shows the current value 
   t.deepEqual(gaps, [])
 })
 
-test('T6: what has expired is neither kept nor delivered, and is a gap for who was to get it', async (t) => {
+test('T6: an expired message is not delivered, and is an "expired" gap only for existing subscribers', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   await sim.run(1000)
   const alpha = sim.node('alpha')
@@ -77,7 +77,7 @@ test('T6: what has expired is neither kept nor delivered, and is a gap for who w
   t.deepEqual(early.gaps, [{ from: 'alpha', incarnation, topic: 'x', first: 2, last: 2, reason: 'expired' }])
 })
 
-test('T3, T6: a node that keeps messages for others stands in for a publisher that is gone', async (t) => {
+test('T3, T6: a keepFor() node serves the missed messages and the history of a crashed publisher', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'keeper', 'bravo', 'late'], seed: 1 })
   sim.node('keeper').keepFor('site/#')
   await sim.run(1000)
@@ -108,7 +108,7 @@ test('T3, T6: a node that keeps messages for others stands in for a publisher th
   t.deepEqual(late.values, [2, 3])
 })
 
-test('kept messages have a limit in bytes, and the newest of a topic is evicted last', (t) => {
+test('MemoryBudget bounds kept messages in bytes, and evicts the newest message of a topic last', (t) => {
   const memory = new MemoryBudget(10_000)
   const quiet = new StreamLog('quiet')
   memory.add(quiet, message(1, { topic: 'quiet' }), 100)
@@ -124,7 +124,7 @@ test('kept messages have a limit in bytes, and the newest of a topic is evicted 
   t.is(memory.bytes, 0)
 })
 
-test('a log knows where somebody begins, however much was published since', (t) => {
+test("StreamLog.startFor() finds a subscriber's first sequence number, however much was published since", (t) => {
   const memory = new MemoryBudget()
   const log = new StreamLog('x')
   for (let seq = 1; seq <= 100_000; seq += 1) memory.add(log, message(seq, { at: seq }), 10)
@@ -139,7 +139,7 @@ test('a log knows where somebody begins, however much was published since', (t) 
   }
 })
 
-test('a reader of a slow handler takes bounded memory, and what it dropped is a gap only if it is lost', (t) => {
+test('OrderedStreamReader bounds its buffer, and reports dropped messages as "slow" only once they are lost', (t) => {
   const room = new BufferQuota(1000)
   const reader = new OrderedStreamReader('x', 1, room)
   for (let seq = 2; seq <= 100; seq += 1) reader.add(message(seq), seq)
@@ -154,7 +154,7 @@ test('a reader of a slow handler takes bounded memory, and what it dropped is a 
   t.is(room.bytes, 0)
 })
 
-test('the handlers of messages that arrive together leave time for others', (t) => {
+test('Subscription yields to the event loop while it runs the handlers for a burst of messages', (t) => {
   let now = 0
   const turns: (() => void)[] = []
   const node = {
@@ -184,7 +184,7 @@ test('the handlers of messages that arrive together leave time for others', (t) 
   t.is(now, 100)
 })
 
-test('a node forgets topics when there are too many, and one that was forgotten goes on', async (t) => {
+test('a topic that the publisher evicted beyond MAX_TOPICS continues with higher sequence numbers', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   await sim.run(1000)
   const { values, abouts } = listen(sim.node('bravo'), 'x')
@@ -200,7 +200,7 @@ test('a node forgets topics when there are too many, and one that was forgotten 
   t.true((abouts[2]?.seq ?? 0) > 2)
 })
 
-test('T8: messages arrive as they were sent, and bytes that are cut or changed never throw', (t) => {
+test('T8: packMessages() and unpackMessages() round-trip, and truncated or corrupt bytes never throw', (t) => {
   const body = { type: 'msgpack', bytes: Buffer.from([7]) } as const
   const messages = [
     { topic: 'a/b', seq: 1, at: 40, expiresAt: Number.POSITIVE_INFINITY, body, headers: undefined },
@@ -219,7 +219,7 @@ test('T8: messages arrive as they were sent, and bytes that are cut or changed n
     t.deepEqual(unpackMessages(wrong, 0).messages, [])
 })
 
-test('a publisher with false numbers harms nobody', async (t) => {
+test("a peer's malformed topic requests and false sequence numbers do not affect other publishers' messages", async (t) => {
   const bytes = Buffer.from('x')
   await using sim = await simulate({ nodes: ['liar', 'alpha', 'bravo'], seed: 1 })
   const { values, gaps } = listen(sim.node('bravo'), 'x')
@@ -246,7 +246,7 @@ test('a publisher with false numbers harms nobody', async (t) => {
   t.deepEqual(values, ['true'])
 })
 
-test('nodes that join and leave while the mesh runs publish and subscribe', async (t) => {
+test('nodes that join and leave a running mesh publish and subscribe without gaps', async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seeds: ['alpha'], seed: 1, forget: 20_000 })
   const { values, gaps } = listen(sim.node('alpha'), '#')
   const bravo = await sim.add('bravo')
@@ -284,7 +284,7 @@ test('T7: a program that starts, publishes and ends at once loses nothing', asyn
   for (const { values, gaps } of heard) t.deepEqual([values, gaps], [all, []])
 })
 
-test('T7: what a slow subscriber lacks when its publisher closes is a gap', async (t) => {
+test('T7: messages that a slow subscriber has not received when their publisher closes are reported as a gap', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   let count = 0
   const gaps: Gap[] = []
@@ -303,7 +303,7 @@ test('T7: what a slow subscriber lacks when its publisher closes is a gap', asyn
   t.true(missing > 0 && missing < 300, `${missing} missing`)
 })
 
-test('T4: a subscriber that stands still is behind, delays nobody, and gets everything later', async (t) => {
+test('T4: a stalled subscriber is listed in "behind", delays no other node, and gets all messages later', async (t) => {
   const seen: Record<string, number[]> = { bravo: [], charlie: [] }
   const setup = (node: Node, name: string): void => {
     if (name !== 'alpha') void node.subscribe('x', (value) => seen[name]?.push(value))
@@ -322,7 +322,7 @@ test('T4: a subscriber that stands still is behind, delays nobody, and gets ever
   t.deepEqual(seen.bravo, seen.charlie)
 })
 
-test('a slow handler gets all that has arrived, long after the publisher has restarted', async (t) => {
+test('a slow handler gets all received messages, even long after their publisher has restarted', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const values: number[] = []
   void sim.node('bravo').subscribe('x', (value) => {
@@ -338,7 +338,7 @@ test('a slow handler gets all that has arrived, long after the publisher has res
   t.deepEqual(values, published)
 })
 
-test('T1: a subscriber that joins reads the list of all peers once, and not for each peer', async (t) => {
+test('T1: a joining subscriber calls peers() once, not once for each peer', async (t) => {
   const nodes = Array.from({ length: 8 }, (_, index) => `node-${index}`)
   let lists = 0
   const start: typeof startNode = async (settings, world) => {
@@ -357,7 +357,7 @@ test('T1: a subscriber that joins reads the list of all peers once, and not for 
   t.is((await sim.settle(sim.node('node-0').publish('x', 1, { until: 'all' }))).acked.length, 7)
 })
 
-test('a program may change its Buffer after publish, also while the message waits', async (t) => {
+test('a Buffer may be modified after publish(), even while its message is still queued', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const alpha = sim.node('alpha')
   const { values } = listen(alpha, 'x')

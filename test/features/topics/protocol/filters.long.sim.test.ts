@@ -15,7 +15,7 @@ import { TopicMap } from '../../../../src/features/topics/protocol/topic-map.ts'
 import { matcher } from '../../../../src/features/topics/retained/table.ts'
 import { simulate } from '../../../../src/sim/index.ts'
 
-test('a topic is not empty, and has no wildcards', (t) => {
+test('validateTopic() rejects empty, overlong, reserved and non-string topics, and wildcards', (t) => {
   for (const topic of ['a', 'site/kitchen/temperature', 'ä/€ 1', 'a$/b'])
     t.is(validateTopic(topic), undefined, topic)
   for (const [topic, fault] of [
@@ -28,7 +28,7 @@ test('a topic is not empty, and has no wildcards', (t) => {
     t.regex(validateTopic(topic) ?? '', fault)
 })
 
-test('wildcards stand for whole levels, and # ends a filter', (t) => {
+test('validateFilter() allows wildcards only as whole levels, and # only as the last level', (t) => {
   for (const filter of ['a', '#', '+', 'a/+/b', 'a/#', '+/+/#'])
     t.is(validateFilter(filter), undefined, filter)
   for (const [filter, fault] of [
@@ -40,7 +40,7 @@ test('wildcards stand for whole levels, and # ends a filter', (t) => {
     t.regex(validateFilter(filter) ?? '', fault)
 })
 
-test('only a whole level in the style of another system counts as its wildcard', (t) => {
+test('foreignWildcardIn() detects the wildcards *, ** and > of other systems only as whole levels', (t) => {
   for (const filter of ['*', '>', 'site.*', 'site.*.door', 'site.>', 'site.**', 'site/*', '*/door'])
     t.regex(foreignWildcardIn(filter) ?? '', /as text, not as a wildcard/, filter)
   for (const filter of ['site/+', '#', 'a*b', 'rating/5*', 'a->b', 'a/>/b', 'site.door'])
@@ -64,7 +64,7 @@ const filters = fc
   .tuple(levels('a', 'b', 'c', '+'), fc.boolean())
   .map(([each, isOpen]) => (isOpen ? [...each.slice(1), '#'] : each).join('/'))
 
-test('the tree finds the same owners as a comparison with each filter', (t) => {
+test('FilterIndex.match() agrees with a naive matcher under random adds and deletes', (t) => {
   const steps = fc.array(
     fc.record({
       filter: filters,
@@ -94,7 +94,7 @@ test('the tree finds the same owners as a comparison with each filter', (t) => {
   )
 })
 
-test('the tree agrees with its twin while deep filters split and join its branches', (t) => {
+test('FilterIndex.match() agrees with a naive matcher while deep filters split and merge its branches', (t) => {
   // Each name is a change of one long path, so that the filters have much in common.
   const names = (...others: string[]) =>
     fc
@@ -136,29 +136,32 @@ test('the tree agrees with its twin while deep filters split and join its branch
   t.true(hits > 10_000)
 })
 
-test.serial('a filter of 500 levels takes under 4 kB, also after others have forked from each level', (t) => {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc')
-  const heapBytes = () => {
-    collect()
-    return process.memoryUsage().heapUsed
-  }
-  const [count, owner] = [1000, { name: 'x' }]
-  const tree = new FilterIndex<typeof owner>()
-  const before = heapBytes()
-  for (let index = 0; index < count; index += 1) {
-    tree.add(`d${index}${'/a'.repeat(500)}`, owner)
-    for (let depth = 0; index < 100 && depth < 500; depth += 1) {
-      const fork = `d${index}${'/a'.repeat(depth)}/b`
-      tree.add(fork, owner)
-      tree.delete(fork, owner)
+test.serial(
+  'FilterIndex stores a 500-level filter in under 4 kB, even after branches at each level were deleted',
+  (t) => {
+    setFlagsFromString('--expose-gc')
+    const collect = runInNewContext('gc')
+    const heapBytes = () => {
+      collect()
+      return process.memoryUsage().heapUsed
     }
-  }
-  t.true((heapBytes() - before) / count < 4000)
-  t.deepEqual(tree.match(`d7${'/a'.repeat(500)}`), [owner])
-})
+    const [count, owner] = [1000, { name: 'x' }]
+    const tree = new FilterIndex<typeof owner>()
+    const before = heapBytes()
+    for (let index = 0; index < count; index += 1) {
+      tree.add(`d${index}${'/a'.repeat(500)}`, owner)
+      for (let depth = 0; index < 100 && depth < 500; depth += 1) {
+        const fork = `d${index}${'/a'.repeat(depth)}/b`
+        tree.add(fork, owner)
+        tree.delete(fork, owner)
+      }
+    }
+    t.true((heapBytes() - before) / count < 4000)
+    t.deepEqual(tree.match(`d7${'/a'.repeat(500)}`), [owner])
+  },
+)
 
-test('with 10,000 filters, topics with the same audience share one list', (t) => {
+test('with 10,000 filters, FilterIndex.match() returns one shared array for topics with the same subscribers', (t) => {
   const tree = new FilterIndex<{ readonly name: string }>()
   const owners = Array.from({ length: 10 }, (_, index) => ({ name: `node-${index}` }))
   for (let index = 0; index < 10_000; index += 1) tree.add(`site/${index}/+`, owners[index % 10]!)
@@ -172,7 +175,7 @@ test('with 10,000 filters, topics with the same audience share one list', (t) =>
   t.is(tree.match('other/1'), tree.match('other/2'))
 })
 
-test('a topic with half a character is refused, and other messages of the turn arrive', async (t) => {
+test('a topic with a lone surrogate rejects with INVALID_ARGUMENT, and the next message still arrives', async (t) => {
   await using sim = await simulate({ nodes: ['alpha', 'bravo'], seed: 1 })
   const values: unknown[] = []
   void sim.node('bravo').subscribe('#', (value) => values.push(value))
@@ -187,7 +190,7 @@ test('a topic with half a character is refused, and other messages of the turn a
   t.deepEqual(values, [2])
 })
 
-test('the topics of a filter are found whatever topic comes first', (t) => {
+test('matching() and matcher() find all topics of a filter, whichever topic was inserted first', (t) => {
   const topics = ['b/y', 'a/x', 'a/y', '/x', 'a/x/z']
   const wanted = { '+/x': ['/x', 'a/x'], 'a/+': ['a/x', 'a/y'], '+/x/#': ['/x', 'a/x', 'a/x/z'] }
   for (const first of topics) {
@@ -200,7 +203,7 @@ test('the topics of a filter are found whatever topic comes first', (t) => {
   }
 })
 
-test('the index finds what the twin finds, in the order of the map, while topics come and go', (t) => {
+test('matching() on a TopicMap agrees with a naive matcher, in insertion order, as topics are added and deleted', (t) => {
   const path = (...levels: string[]) =>
     fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((each) => each.join('/'))
   const filter = fc.tuple(path('a', 'b', '', '+'), fc.constantFrom('', '/#')).map((parts) => parts.join(''))
@@ -220,7 +223,7 @@ test('the index finds what the twin finds, in the order of the map, while topics
   fc.assert(property, { seed: 1, numRuns: 40 })
 })
 
-test('many filters with wildcards do not each look at all topics', (t) => {
+test('matching() does not scan the whole TopicMap for each of many wildcard filters', (t) => {
   const byTopic = new TopicMap<number>()
   for (let index = 0; index < 500; index += 1) byTopic.set(`ha/s/${index}/config`, index)
   let scans = 0

@@ -13,7 +13,7 @@ const content = fc.record({
   isWanted: fc.boolean(),
 })
 
-test('T8: batches, their selections and the kept messages stay as they were published', (t) => {
+test("T8: MessagePacker's batches, their subsets and its kept messages all equal what was published", (t) => {
   fc.assert(
     fc.property(fc.array(fc.array(content, { maxLength: 6 }), { minLength: 1, maxLength: 5 }), (batches) => {
       const packer = new MessagePacker(500)

@@ -36,7 +36,7 @@ for (const [when, afterMs] of [
   ['before', 100],
   ['after', 10_000],
 ])
-  test(`a value from a boot ${when} the old will beats the values and wills of the earlier run`, async (t) => {
+  test(`a retained value written after a reboot with a slow clock, ${when} the old will fires, beats the old values`, async (t) => {
     const { sim, read, meet } = await bootAgain(t, { afterMs })
     await meet()
     const client = await sim.client('panel')
@@ -47,7 +47,7 @@ for (const [when, afterMs] of [
     messages.close()
   })
 
-test('a value from a boot wins also if the hub reads the old one from disk with a wrong clock', async (t) => {
+test('a retained value written after a reboot wins even if the keeper reloads the old one with a wrong clock', async (t) => {
   const { sim, read, meet } = await bootAgain(t)
   sim.crash('hub')
   sim.skew('hub', { wallAheadMs: -HOUR_MS })
@@ -57,14 +57,14 @@ test('a value from a boot wins also if the hub reads the old one from disk with 
   t.is(await read('hub', 'door'), 'open')
 })
 
-test('a later write of another node still beats a value from a boot', async (t) => {
+test("another node's later write still beats a retained value written after a reboot with a slow clock", async (t) => {
   const { write, read, meet } = await bootAgain(t)
   await write('panel', 'door', 'locked')
   await meet()
   t.deepEqual([await read('hub', 'door'), await read('sensor', 'door')], ['locked', 'locked'])
 })
 
-test('a value from a boot is written again only once', async (t) => {
+test('a retained value written after a reboot with a slow clock is republished only once', async (t) => {
   const { sim, follow, meet } = await bootAgain(t)
   await meet()
   const seen = await follow('panel', 'door', {})
@@ -72,7 +72,7 @@ test('a value from a boot is written again only once', async (t) => {
   t.deepEqual(seen, [])
 })
 
-test.serial('a second write that fails is reported', async (t) => {
+test.serial('a failure to republish a retained value after a reboot emits retained:problem', async (t) => {
   const { sim, meet } = await bootAgain(t)
   const problems = []
   sim.node('sensor').on('retained:problem', ({ text }) => problems.push(text))
@@ -86,7 +86,7 @@ test.serial('a second write that fails is reported', async (t) => {
 
 for (const twin of ['has ended', 'still runs'])
   for (const wallAheadMs of [-HOUR_MS, HOUR_MS])
-    test(`a process leaves the later value of another with its name that ${twin}, at a skew of ${wallAheadMs} ms`, async (t) => {
+    test(`a node keeps the later retained value of a same-named process that ${twin} (clock skew ${wallAheadMs} ms)`, async (t) => {
       const wrapProcess = (name, settings, world) => [
         name === 'twin' ? { ...settings, name: 'sensor' } : settings,
         world,

@@ -13,7 +13,7 @@ import { endpointOf, RETAIN, scene, times } from './scene.ts'
 const HOUR_MS = 3_600_000
 const keepers = (names, options) => (node, name) => names.includes(name) && node.keepFor('#', options)
 
-test('members and clients get the last value, its changes and its clearing', async (t) => {
+test("members and clients get a topic's retained value, its updates and its deletion", async (t) => {
   const { sim, write, read, follow } = await scene(t)
   const client = await sim.client('d')
   await write('a', 'lamp', 'OFF')
@@ -37,7 +37,7 @@ test('members and clients get the last value, its changes and its clearing', asy
   for (const seen of [...lists, plain]) t.deepEqual(seen, ['lamp OFF', 'lamp undefined'])
 })
 
-test('a message says whether it is retained or replayed, and has only the headers of its user', async (t) => {
+test("a retained message has the retained and replayed flags, and only the publisher's own headers", async (t) => {
   const { sim, write } = await scene(t)
   await write('a', 'x', 1, { headers: { unit: 'W' } })
   await sim.run(5000)
@@ -51,7 +51,7 @@ test('a message says whether it is retained or replayed, and has only the header
   messages.close()
 })
 
-test('a burst keeps its order across topics, and a subscription gets all of it', async (t) => {
+test('a burst of retained and plain messages arrives complete and in order across topics', async (t) => {
   const { sim, follow } = await scene(t, { setup: keepers(['c']) })
   const seen = await follow('b', '#')
   await sim.run(500)
@@ -67,7 +67,7 @@ test('a burst keeps its order across topics, and a subscription gets all of it',
 })
 
 for (const withKeeper of [false, true])
-  test(`the later write wins against any clock, ${withKeeper ? 'with' : 'without'} a keeper`, async (t) => {
+  test(`the later retained write wins despite clock skew, ${withKeeper ? 'with' : 'without'} a keeper`, async (t) => {
     const clocks = { a: { wallAheadMs: HOUR_MS }, b: { wallAheadMs: -HOUR_MS } }
     const { write, read } = await scene(t, { clocks, setup: keepers(withKeeper ? ['b'] : []) })
     for (const [index, name] of [...'abbabcbab'].entries()) {
@@ -76,7 +76,7 @@ for (const withKeeper of [false, true])
     }
   })
 
-test('a value that was replaced or cleared does not come back when its writer dies', async (t) => {
+test('a replaced or cleared retained value does not come back when the node that replaced it crashes', async (t) => {
   const { sim, write, read } = await scene(t)
   await write('a', 'near', 'old')
   await write('a', 'far', 'old')
@@ -91,7 +91,7 @@ test('a value that was replaced or cleared does not come back when its writer di
   t.deepEqual([await read('c', 'near'), await read('c', 'far')], [undefined, undefined])
 })
 
-test('both sides of a partition write, and all agree when it has healed', async (t) => {
+test('retained values written on both sides of a partition converge after it heals', async (t) => {
   const { sim, write, read, follow } = await scene(t, { setup: keepers(['a', 'c']) })
   await write('a', 'cleared', 1, { until: 'all' })
   const lists = [await follow('b', '#'), await follow('d', '#')]
@@ -111,7 +111,7 @@ test('both sides of a partition write, and all agree when it has healed', async 
   ])
 })
 
-test('an endpoint gets a superseded message too, and the newest value after it', async (t) => {
+test('an MQTT endpoint also gets a superseded retained message, followed by the newest value', async (t) => {
   const { sim, write } = await scene(t)
   const seen = []
   await sim.settle(endpointOf(sim.node('c')).attach('#', (value) => seen.push(value), {}))
@@ -127,7 +127,7 @@ test('an endpoint gets a superseded message too, and the newest value after it',
 })
 
 for (const names of [[], ['a']])
-  test(`a rolling restart loses no value, with the keepers [${names}]`, async (t) => {
+  test(`a rolling restart loses no retained value, with keepFor() on the nodes [${names}]`, async (t) => {
     const { sim, write, read } = await scene(t, { setup: keepers(names) })
     await write('b', 'lamp', 'ON')
     for (const name of [...'bacdabcd']) {
@@ -143,7 +143,7 @@ for (const names of [[], ['a']])
     )
   })
 
-test('with persist, what was confirmed outlives the crash of all nodes', async (t) => {
+test('with persist: true, confirmed retained values survive a crash of all nodes', async (t) => {
   const { sim, write, read } = await scene(t, { setup: keepers(['c', 'd'], { persist: true }) })
   await write('a', 'cleared', 1, { until: 'all' })
   sim.crash('d')
@@ -165,7 +165,7 @@ test('with persist, what was confirmed outlives the crash of all nodes', async (
   )
 })
 
-test('a late holder gets all values, and a later meeting costs only the differences', async (t) => {
+test('a late replica gets all retained values, and a resync after a partition delivers only the changes', async (t) => {
   const { sim, write } = await scene(t, { nodes: ['a', 'b', 'c'], setup: keepers(['b']) })
   await sim.settle(
     Promise.all(times(5000, (index) => sim.node('a').publish(`t/${index}`, Buffer.alloc(300), RETAIN))),
@@ -186,7 +186,7 @@ test('a late holder gets all values, and a later meeting costs only the differen
   t.deepEqual(changed, ['t/7'])
 })
 
-test('a full holder refuses new topics, and evicts nothing', async (t) => {
+test('a replica at its retained size limit refuses new topics with QUEUE_FULL, and evicts nothing', async (t) => {
   const { sim, write, read } = await scene(t, { nodes: ['a', 'b'] })
   const large = Buffer.alloc(2 ** 20 - 100)
   sim.node('a').keepFor('new/#')
@@ -202,7 +202,7 @@ test('a full holder refuses new topics, and evicts nothing', async (t) => {
   sim.crash('a')
 })
 
-test('a frozen holder delays new topics once, and not each time', async (t) => {
+test('a stalled replica delays retained writes to new topics once, not for each write', async (t) => {
   const { sim, write } = await scene(t, { setup: keepers(['b']) })
   sim.stall('b', 9000)
   const startedAt = sim.now
@@ -210,7 +210,7 @@ test('a frozen holder delays new topics once, and not each time', async (t) => {
   t.true(sim.now - startedAt < 2000)
 })
 
-test('as decodes bytes, and leaves other values alone', async (t) => {
+test("the option as: 'json' or 'text' decodes Buffer values, and leaves other values unchanged", async (t) => {
   const { sim, write, read } = await scene(t)
   const client = await sim.client('c')
   await write('a', 'json', Buffer.from('{"t":"21°"}'))
@@ -233,7 +233,7 @@ test('as decodes bytes, and leaves other values alone', async (t) => {
   t.is(sim.trace.filter((line) => /log (warn|error): .*not JSON; use as: "text"/.test(line)).length, 2)
 })
 
-test('wrong uses are errors', async (t) => {
+test('publish(), retained(), subscribe(), keepFor() and will() reject invalid arguments for retained values', async (t) => {
   const { sim, write, read, follow } = await scene(t)
   const wrong = [
     [() => write('a', 'x', 1, { expiry: 5 }), /has no "expiry"/],
@@ -252,7 +252,7 @@ test('wrong uses are errors', async (t) => {
 })
 
 for (const seed of [1, 2, 3, 4])
-  test(`after crashes, partitions and wrong clocks, all have the same values (seed ${seed})`, async (t) => {
+  test(`retained values converge on all nodes after crashes, partitions and clock skew (seed ${seed})`, async (t) => {
     const random = randomFor(seed, 'retained')
     const pick = (list) => list[random.below(list.length)]
     const last = {}
@@ -300,7 +300,7 @@ for (const seed of [1, 2, 3, 4])
     t.deepEqual(sim.errors, [])
   })
 
-test('an endpoint is not given the values that were there before it', async (t) => {
+test('an MQTT endpoint that attaches stores the existing retained values, but does not get them as messages', async (t) => {
   const { sim } = await scene(t, { nodes: ['a', 'b'] })
   await sim.settle(Promise.all(times(300, (index) => sim.node('a').publish(`t/${index}`, 'OPEN', RETAIN))))
   await sim.run(1000)
@@ -312,7 +312,7 @@ test('an endpoint is not given the values that were there before it', async (t) 
 })
 
 for (const who of ['an endpoint', 'a subscription'])
-  test(`values of holders do not overtake the messages that wait for ${who}`, async (t) => {
+  test(`retained values synced from replicas do not overtake the messages queued for ${who}`, async (t) => {
     const { sim, read } = await scene(t, { nodes: ['a', 'b'] })
     const [gate, seen] = [signal(), []]
     const onMessage = (value, { replayed }) => seen.push(replayed ? 'replayed' : value) && gate.promise
@@ -333,7 +333,7 @@ for (const who of ['an endpoint', 'a subscription'])
     t.deepEqual(seen, times(20, Number))
   })
 
-test('an endpoint gets each message of two writers once, and ends with the newest value', async (t) => {
+test('an MQTT endpoint gets each retained message of two writers once, and ends with the newest value', async (t) => {
   const { sim, read } = await scene(t, { nodes: ['a', 'b'] })
   const [lists, gate] = [[[], []], signal()]
   for (const [index, name] of sim.names.entries()) {
@@ -360,7 +360,7 @@ test('an endpoint gets each message of two writers once, and ends with the newes
   }
 })
 
-test('a value that has expired gives up its room everywhere, and devices hear nothing of it', async (t) => {
+test('a retained value past its mqtt-expiry is removed on all nodes, without a message to MQTT devices', async (t) => {
   const { sim, write, read, follow } = await scene(t)
   const toDevices = []
   for (const name of ['a', 'b'])
@@ -382,7 +382,7 @@ test('a value that has expired gives up its room everywhere, and devices hear no
   t.is(await read('b', 'x'), 3)
 })
 
-test('the marker of an expired value beats only that value', (t) => {
+test('the tombstone of an expired retained value supersedes that value, but no later write', (t) => {
   const value = { topic: 'x', stamp: 5, from: 'b', incarnation: 1, at: 0 }
   const marker = tombstoneFor(value, 0)
   t.true(isNewer(marker, value))
@@ -390,7 +390,7 @@ test('the marker of an expired value beats only that value', (t) => {
     t.true(isNewer({ ...value, ...later }, marker))
 })
 
-test('T4: a late subscription asks nothing about old streams, and gets their next messages', async (t) => {
+test('T4: a late subscription sends no fetch request for existing topics, and gets their next messages', async (t) => {
   const { sim, write, follow } = await scene(t)
   for (const topic of ['old/1', 'old/2']) await write('b', topic, 'before')
   await sim.run(200)

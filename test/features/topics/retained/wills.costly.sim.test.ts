@@ -21,7 +21,7 @@ async function kitchen(t, options) {
 }
 
 for (const fault of ['crash', 'pause'])
-  test(`5 s after the ${fault} of a node, one member publishes its will`, async (t) => {
+  test(`5 s after the ${fault} of a node, exactly one member publishes its will message`, async (t) => {
     const { sim, seen, read } = await kitchen(t)
     sim[fault]('c')
     await sim.run(4900)
@@ -32,7 +32,7 @@ for (const fault of ['crash', 'pause'])
     t.deepEqual([seen.length, await read('b', 'status')], [1, 'offline'])
   })
 
-test('a will comes although the first members have died too, or have just joined', async (t) => {
+test('a will message is published even if the members first in line for it have crashed or just restarted', async (t) => {
   const { sim, seen } = await kitchen(t)
   sim.crash('c')
   sim.crash('b')
@@ -44,7 +44,7 @@ test('a will comes although the first members have died too, or have just joined
   t.deepEqual(seen, ['status offline'])
 })
 
-test('a planned stop publishes the will at once, after the last word of its handlers', async (t) => {
+test('a graceful stop publishes the will message at once, after the last publish() of running handlers', async (t) => {
   const { sim, seen, read } = await kitchen(t)
   const node = sim.node('c')
   const WORK_MS = 300
@@ -58,7 +58,7 @@ test('a planned stop publishes the will at once, after the last word of its hand
   t.deepEqual([seen.length, await read('b', 'status')], [2, 'offline'])
 })
 
-test('a stop without a drain leaves the will to the others', async (t) => {
+test("after a stop with drain: 0, the other members publish the node's will message", async (t) => {
   const { sim, seen } = await kitchen(t)
   await sim.stop('c', { drain: 0 })
   await sim.run(7000)
@@ -66,14 +66,16 @@ test('a stop without a drain leaves the will to the others', async (t) => {
 })
 
 const SUCCESSORS = {
-  'the will of a restart': ({ sim }) =>
+  'a new will() after its restart': ({ sim }) =>
     sim.restart('c').then(() => sim.settle(sim.node('c').will('status', 'offline', RETAIN))),
-  'the value of a restart': ({ sim, write }) => sim.restart('c').then(() => write('c', 'status', 'online')),
-  'the will of another node': ({ sim }) => sim.settle(sim.node('b').will('status', 'offline', RETAIN)),
-  'the value of another node': ({ write }) => write('b', 'status', 'online'),
+  'a retained write after its restart': ({ sim, write }) =>
+    sim.restart('c').then(() => write('c', 'status', 'online')),
+  'a retained will of another node on the topic': ({ sim }) =>
+    sim.settle(sim.node('b').will('status', 'offline', RETAIN)),
+  'a retained write of another node': ({ write }) => write('b', 'status', 'online'),
 }
 for (const [what, succeed] of Object.entries(SUCCESSORS))
-  test(`${what} cancels a will`, async (t) => {
+  test(`a crashed node's pending will message is canceled by ${what}`, async (t) => {
     const parts = await kitchen(t)
     parts.sim.crash('c')
     await parts.sim.run(2000)
@@ -82,7 +84,7 @@ for (const [what, succeed] of Object.entries(SUCCESSORS))
     t.false(parts.seen.includes('status offline'))
   })
 
-test('a successor that starts before the planned stop stays online', async (t) => {
+test("a stopping node's will message does not overwrite the retained value of a successor that started earlier", async (t) => {
   const { sim, seen, start, read } = await kitchen(t)
   await start('b')
   await sim.run(3000)
@@ -91,7 +93,7 @@ test('a successor that starts before the planned stop stays online', async (t) =
   t.deepEqual([seen, await read('a', 'status')], [['status online'], 'online'])
 })
 
-test('the will of another worker on the same topic cancels nothing, and a withdrawn one does not come', async (t) => {
+test("another node's non-retained will on the same topic cancels no will, and a withdrawn will is not published", async (t) => {
   const { sim, follow } = await scene(t)
   const seen = await follow('d', 'down', {})
   const [, withdraw] = await sim.settle(
@@ -105,7 +107,7 @@ test('the will of another worker on the same topic cancels nothing, and a withdr
   t.deepEqual(seen, ['down a'])
 })
 
-test('a short outage publishes no will', async (t) => {
+test('a node that is frozen for 5 s does not have its will message published', async (t) => {
   const { sim, seen } = await kitchen(t)
   sim.pause('c')
   await sim.run(5000)
@@ -115,7 +117,7 @@ test('a short outage publishes no will', async (t) => {
 })
 
 for (const dying of [[], ['a', 'b']])
-  test(`a node that was alive after all says so again, and keeps its will (${dying.length} others die)`, async (t) => {
+  test(`a node wrongly declared dead restores its retained value, and keeps its will (${dying.length} others crash)`, async (t) => {
     const { sim, seen, read } = await kitchen(t, { setup: (node, name) => name === 'd' && node.keepFor('#') })
     sim.partition(['c'], ['a', 'b', 'd'])
     await sim.run(20_000)
@@ -128,7 +130,7 @@ for (const dying of [[], ['a', 'b']])
     t.is(await read('d', 'status'), 'offline')
   })
 
-test('the wills of devices come, except for those that have connected elsewhere or said goodbye', async (t) => {
+test("a crashed MQTT endpoint's device wills are published, unless the device reconnected or disconnected", async (t) => {
   const { sim, follow } = await scene(t)
   const [old, next] = ['c', 'b'].map((name) => endpointOf(sim.node(name)))
   const seen = await follow('d', 'down', {})
@@ -144,7 +146,7 @@ test('the wills of devices come, except for those that have connected elsewhere 
   )
 })
 
-test('an endpoint hears once that it was taken for dead', async (t) => {
+test("an MQTT endpoint's onTakenForDead fires once each time its node is wrongly declared dead", async (t) => {
   const { sim } = await scene(t)
   const endpoint = endpointOf(sim.node('c'))
   let count = 0
@@ -160,7 +162,7 @@ test('an endpoint hears once that it was taken for dead', async (t) => {
   }
 })
 
-test('a will is confirmed while devices keep coming', async (t) => {
+test('will() resolves promptly while MQTT devices keep connecting', async (t) => {
   const { sim } = await scene(t)
   const endpoint = endpointOf(sim.node('c'))
   for (let at = 0; at < 1000; at++) sim.after(at, () => endpoint.connected(`${at}`))
@@ -169,7 +171,7 @@ test('a will is confirmed while devices keep coming', async (t) => {
   await sim.run(1000)
 })
 
-test('a timer that says "online" does not have the last word in a planned stop', async (t) => {
+test('a periodic retained publish() does not overwrite the will message in a graceful stop', async (t) => {
   const { sim, read } = await kitchen(t, { setup: (node, name) => name === 'a' && node.keepFor('#') })
   const node = sim.node('c')
   node.every(3, () => node.publish('status', 'online', RETAIN))
