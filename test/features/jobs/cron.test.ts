@@ -12,7 +12,7 @@ function times(cron, from, count) {
   })
 }
 
-test('a fixed time of a schedule comes once when the clocks change, and an interval follows real time', (t) => {
+test('across a DST change, a fixed cron time fires once and a cron interval follows real time', (t) => {
   t.deepEqual(times('30 2 * * *', '10-26T12:00', 2), ['10-27T00:30', '10-28T01:30'])
   t.deepEqual(times('30 2 * * *', '10-27T01:10', 1), ['10-28T01:30'], 'also from the repeated hour')
   t.deepEqual(times('30 2,14 * * *', '10-26T22:00', 2), ['10-27T00:30', '10-27T13:30'])
@@ -22,7 +22,7 @@ test('a fixed time of a schedule comes once when the clocks change, and an inter
   t.deepEqual(times('*/20 * * * * *', '01-01T00:00', 2), ['01-01T00:00:20', '01-01T00:00:40'])
 })
 
-test('a wrong cron expression or time zone is refused with its cure', (t) => {
+test('an invalid cron expression or time zone throws INVALID_ARGUMENT with a remedy', (t) => {
   const refused = (schedule, message) =>
     t.throws(() => nextOf('add', schedule, 0), { code: 'INVALID_ARGUMENT', message })
   for (const cron of ['', '* * * *', '0 0 0 * * * 2031', '61 * * * *', '2031-01-01T00:00:00', 5])

@@ -17,7 +17,7 @@ const warningsOf = (sim, verb) =>
   sim.trace.filter((line) => line.includes(`log warn: The awaited result of the job "j" of "${verb}"`))
 
 for (const [where, worker] of Object.entries({ 'on the runner': 'a', 'on another member': 'w' }))
-  test(`a member and a client learn of each result that is dropped ${where}`, async (t) => {
+  test(`an oversized or unencodable job result ${where} sets resultDropped, and jobs.result() warns`, async (t) => {
     const { sim } = await scene(t, { nodes: ['store', 'a', 'w'], jobs: ['a'] })
     const users = [sim.node('store'), await sim.client({ seeds: ['store'] })]
     for (const [verb, result] of Object.entries({ ...RESULTS, nothing: () => undefined })) {
@@ -33,7 +33,7 @@ for (const [where, worker] of Object.entries({ 'on the runner': 'a', 'on another
     }
   })
 
-test('a dropped result is known to the next runner, and to `result` with a `keep` of 0', async (t) => {
+test('a dropped job result is still reported after a runner failover, and for a job with keep: 0', async (t) => {
   const { sim, jobs, runner } = await scene(t, { nodes: ['store', 'a', 'b', 'w'] })
   sim.node('w').handle('v', () => sim.sleep(1000, 'w').then(RESULTS.map))
   await jobs.add('v', 1, { id: 'kept' })

@@ -14,7 +14,7 @@ function download() {
 }
 
 for (const [where, worker] of Object.entries({ 'on the runner': 'a', 'on another member': 'w' })) {
-  test(`a job that fails ${where} keeps its cause`, async (t) => {
+  test(`a job that fails ${where} keeps its error's name and cause for jobs.result() and jobs.get()`, async (t) => {
     const { sim, jobs } = await scene(t, { nodes: ['store', 'a', 'w'], jobs: ['a'] })
     sim.node(worker).handle('v', download)
     await jobs.add('v', 1, { id: 'j', attempts: 1 })
@@ -26,7 +26,7 @@ for (const [where, worker] of Object.entries({ 'on the runner': 'a', 'on another
     t.deepEqual(thrown, { name: 'TypeError', cause })
   })
 
-  test(`a job that a schema refuses ${where} keeps its first issues, within 4 KiB`, async (t) => {
+  test(`a job that fails schema validation ${where} stores its first issues, within 4 KiB`, async (t) => {
     const { sim, jobs } = await scene(t, { nodes: ['store', 'a', 'w'], jobs: ['a'] })
     sim.node(worker).handle('v', t.fail, { body: z.array(z.number('x'.repeat(200))) })
     await jobs.add('v', Array(100).fill('text'), { id: 'j' })

@@ -4,7 +4,7 @@ import test from 'ava'
 import { simulate } from '../../../src/sim/index.ts'
 
 for (const everyMs of [2000, 8000])
-  test(`W5: a lost job reruns within 30 s while a worker joins every ${everyMs} ms`, async (t) => {
+  test(`W5: a job lost in a runner crash reruns within 30 s, although a worker joins every ${everyMs} ms`, async (t) => {
     const nodes = ['first', 'second']
     const sim = await simulate({ seed: 1, nodes, seeds: nodes, store: true, jobs: nodes })
     t.teardown(() => sim.close())
@@ -32,7 +32,7 @@ for (const [drain, text] of [
   [10_000, 'cut off: 1; give close() a longer'],
   [50_000, 'within 25000 ms are dropped: 1;'],
 ])
-  test(`W13: close() with a drain of ${drain} ms warns of an outcome that no runner has committed`, async (t) => {
+  test(`W13: close() with a drain of ${drain} ms warns of a job outcome that was not committed to the store`, async (t) => {
     const setup = (node) => node.handle('mail', () => sim.sleep(5000, 'app'))
     const sim = await simulate({ seed: 1, nodes: ['app'], store: true, jobs: true, setup })
     t.teardown(() => sim.close())

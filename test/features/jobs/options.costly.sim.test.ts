@@ -15,7 +15,7 @@ for (const kind of ['member', 'client']) {
     return { ...all, own }
   }
 
-  test(`a ${kind} promotes a job in backoff, a delayed one and a schedule, which keeps its time`, async (t) => {
+  test(`jobs.promote() on a ${kind} starts a retrying, delayed or cron job now; the cron job keeps its next time`, async (t) => {
     const { sim, own, starts, work } = await sceneOf(t)
     work('w')
     await own('add', 'v', { errors: 1 }, { id: 'failing', backoff: HOUR })
@@ -33,7 +33,7 @@ for (const kind of ['member', 'client']) {
     t.like(await own('get', 'v', 'cron'), { at: new Date('2030-01-01T01:00Z') })
   })
 
-  test(`the pause of a ${kind} keeps the limits`, async (t) => {
+  test(`jobs.resume() on a ${kind} restores the limits that the verb had before jobs.pause()`, async (t) => {
     const { sim, own, starts, work } = await sceneOf(t)
     const limits = async () => (await own('status')).verbs[0].limits
     work('w')
@@ -50,7 +50,7 @@ for (const kind of ['member', 'client']) {
     t.deepEqual(await limits(), {})
   })
 
-  test(`a failed job of a ${kind} goes after \`keepFailed\`, unless it was retried`, async (t) => {
+  test(`a ${kind}'s failed job is deleted after keepFailed, and jobs.retry() restarts that period`, async (t) => {
     const { sim, own, work, keys } = await sceneOf(t)
     work('w')
     for (const id of ['gone', 'retried'])
@@ -68,7 +68,7 @@ for (const kind of ['member', 'client']) {
   })
 }
 
-test('retryLater uses no attempt, is no failure, and outlasts its runner', async (t) => {
+test('retryLater() uses no attempt, does not count as a failure, and survives a runner failover', async (t) => {
   const { sim, jobs, runner } = await scene(t)
   const runs = []
   sim.node('w').handle('v', async (ms, { attempt, attempts }) => {
@@ -89,7 +89,7 @@ test('retryLater uses no attempt, is no failure, and outlasts its runner', async
   t.throws(() => retryLater('5s'), { code: 'INVALID_ARGUMENT' })
 })
 
-test('W23: a long retryLater of a schedule is not taken for a wrong clock', async (t) => {
+test("W23: a cron job's long retryLater() delay is not mistaken for clock skew after a runner failover", async (t) => {
   const { sim, jobs, runner } = await scene(t)
   let runs = 0
   sim.node('w').handle('v', () => Promise.reject(retryLater(HOUR + runs++)))
@@ -100,7 +100,7 @@ test('W23: a long retryLater of a schedule is not taken for a wrong clock', asyn
   t.is(runs, 1)
 })
 
-test('add refuses options that do not fit together, and says what is right', async (t) => {
+test('jobs.add() rejects invalid or conflicting options with INVALID_ARGUMENT and a remedy', async (t) => {
   const { jobs } = await scene(t, { nodes: ['a'], store: true, jobs: true })
   for (const [options, message] of [
     [{ priority: 11 }, /from 0 to 10/],
@@ -115,7 +115,7 @@ test('add refuses options that do not fit together, and says what is right', asy
     await t.throwsAsync(jobs.add('v', {}, options), { code: 'INVALID_ARGUMENT', message })
 })
 
-test('times from other systems are accepted, and those with two readings warn once', async (t) => {
+test('jobs.add() accepts the time and cron formats of other systems, and warns once of ambiguous ones', async (t) => {
   const { sim, jobs } = await scene(t, { nodes: ['a'], store: true, jobs: true })
   const added = async (options) =>
     jobs.get('v', (await jobs.add('v', {}, { id: `${sim.now}`, ...options })).id)
@@ -139,7 +139,7 @@ test('times from other systems are accepted, and those with two readings warn on
   )
 })
 
-test('a step with a start matches the same times as the list of its values', (t) => {
+test('a cron field of the form start/step matches the same times as the list of its values', (t) => {
   const random = seededRandom(1)
   const ranges = [
     [0, 59],

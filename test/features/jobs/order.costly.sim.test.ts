@@ -13,7 +13,7 @@ for (const [how, options] of Object.entries({
     [{ at }, { at, with: { put: { key: index } } }, { at }, { at, keepFailed: 1000 }][index % 4],
 }))
   for (const isAwaited of [false, true])
-    test(`jobs ${how} start in the order of ${isAwaited ? 'awaited' : 'concurrent'} adds`, async (t) => {
+    test(`jobs ${how} start in the order of their ${isAwaited ? 'awaited' : 'concurrent'} jobs.add() calls`, async (t) => {
       const { sim, jobs } = await scene(t, { nodes: ['store', 'a', 'w'], jobs: ['a'] })
       await jobs.add('clock', 0, { id: 'c', delay: 60_000 })
       const { at } = await jobs.get('clock', 'c')
@@ -27,7 +27,7 @@ for (const [how, options] of Object.entries({
       t.deepEqual(started, ids)
     })
 
-test('jobs with and without ids of their own share one order', async (t) => {
+test('jobs.list() returns jobs with custom and generated ids in the order in which they were added', async (t) => {
   const { sim } = await scene(t, { nodes: ['store', 'w'], jobs: ['store'] })
   const { jobs } = sim.node('w')
   const added = await sim.settle(
@@ -40,7 +40,7 @@ test('jobs with and without ids of their own share one order', async (t) => {
   )
 })
 
-test('adds with alternating options share their transactions', async (t) => {
+test('concurrent jobs.add() calls with alternating options are batched into few transactions', async (t) => {
   const { sim } = await scene(t, { nodes: ['store', 'w'], jobs: ['store'] })
   const add = (id, index) => sim.node('w').jobs.add('v', 0, { id, ...(index % 2 && { keepFailed: 1000 }) })
   await sim.settle(Promise.all(ids.map(add)))

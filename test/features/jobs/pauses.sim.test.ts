@@ -4,7 +4,7 @@ import test from 'ava'
 import { simulate } from '../../../src/sim/index.ts'
 
 for (const role of ['member', 'client'])
-  test(`the limit of a ${role} keeps a pause with keepPause, and warns without`, async (t) => {
+  test(`jobs.limit() on a ${role} keeps a verb paused with keepPause, and otherwise resumes it with a warning`, async (t) => {
     await using sim = await simulate({ seed: 1, nodes: ['hub'], store: true })
     const { jobs } = role === 'client' ? await sim.client('hub') : sim.node('hub')
     const limitsAfter = async (change) => (await sim.settle(change.then(() => jobs.status()))).verbs[0].limits

@@ -38,6 +38,6 @@ async function typed({ jobs }: Node<Shop>, client: Client<Shop>, untyped: Node):
   await jobs.cancel('post', id)
 }
 
-test('jobs have their types', (t) => {
+test('the contract type checks the verbs, bodies and results of the jobs API at compile time', (t) => {
   t.is(typeof typed, 'function')
 })

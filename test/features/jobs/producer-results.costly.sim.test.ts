@@ -11,7 +11,7 @@ import { scene, times } from './producer-scene.ts'
 const HOUR_MS = 3_600_000
 
 for (const kind of ['member', 'client']) {
-  test(`a ${kind} gets the result of a job, or the message of its handler`, async (t) => {
+  test(`jobs.result() on a ${kind} returns the result, or rejects with HANDLER_FAILED and the handler's message`, async (t) => {
     const { sim, failure, partyOf } = await scene(t, { jobs: ['hub'] })
     const { jobs } = await partyOf(kind)
     let isBroken = true
@@ -40,7 +40,7 @@ for (const kind of ['member', 'client']) {
     t.false(sim.trace.some((line) => line.includes('no member has the option')))
   })
 
-  test(`the wait of a ${kind} for a result ends with its deadline, signal, cancel or close`, async (t) => {
+  test(`jobs.result() on a ${kind} rejects on its deadline, its abort signal, jobs.cancel() or close()`, async (t) => {
     const { sim, failure, partyOf } = await scene(t, { jobs: ['hub'] })
     const party = await partyOf(kind)
     const { jobs } = party
@@ -64,7 +64,7 @@ for (const kind of ['member', 'client']) {
     t.deepEqual(await codes, ['ABORTED', 'FORGOTTEN', 'CLOSED'])
   })
 
-  test(`the wait of a ${kind} for a result outlasts a first read that times out`, async (t) => {
+  test(`jobs.result() on a ${kind} still resolves when its first store read times out`, async (t) => {
     const { sim, partyOf } = await scene(t, { jobs: ['hub'] })
     const { jobs } = await partyOf(kind)
     sim.node('b').handle('mail', () => 'sent')
@@ -73,7 +73,7 @@ for (const kind of ['member', 'client']) {
     t.is(await sim.settle(jobs.result('mail', id), 120_000), 'sent')
   })
 
-  test(`the limits of a ${kind} pause a verb until they are removed`, async (t) => {
+  test(`jobs.limit() with concurrency: 0 on a ${kind} pauses a verb until the limit is removed`, async (t) => {
     const { sim, partyOf } = await scene(t, { jobs: ['hub'] })
     const { jobs } = await partyOf(kind)
     sim.node('b').handle('mail', (_body, { signal }) => once(signal, 'abort'))
@@ -90,7 +90,7 @@ for (const kind of ['member', 'client']) {
 }
 
 longTest(
-  'the result of a client outlasts a stop and a crash of its nodes, and an outage of the store',
+  'jobs.result() on a client survives a stop and a crash of its node, and a store outage',
   async (t) => {
     const { sim, partyOf } = await scene(t, { jobs: ['hub'], nodes: ['hub', 'a', 'b', 'c'], store: true })
     const client = await partyOf('client')
@@ -112,14 +112,14 @@ longTest(
   },
 )
 
-test('a member with "jobs" in a mesh without a store reports that', async (t) => {
+test('without a store, jobs.result() rejects with NO_STORE, and a node with the jobs option warns', async (t) => {
   const { sim, failure } = await scene(t, { jobs: ['a'], store: [] })
   t.like(await failure(sim.node('a').jobs.result('mail', '1')), { code: 'NO_STORE' })
   await sim.run(10_000)
   t.true(sim.trace.some((line) => /log warn: .*no member serves a store/.test(line)))
 })
 
-test('result rejects when the record of its job is set aside', async (t) => {
+test("jobs.result() rejects with STORE_DAMAGED when the job's unreadable record is quarantined", async (t) => {
   const { sim, store, keys, failure } = await scene(t, { jobs: ['hub'] })
   const { jobs } = sim.node('a')
   await sim.settle(jobs.add('mail', 0, { id: '1' }))
@@ -131,7 +131,7 @@ test('result rejects when the record of its job is set aside', async (t) => {
 })
 
 for (const kind of ['member', 'client'])
-  test(`W21: a ${kind} gets the result of a job with \`keep: 0\`, which is forgotten at once`, async (t) => {
+  test(`W21: jobs.result() on a ${kind} still returns the result of a keep: 0 job just after its deletion`, async (t) => {
     const { sim, failure, partyOf } = await scene(t, { jobs: ['hub'] })
     const { jobs } = await partyOf(kind)
     sim.node('b').handle('echo', (body) => body)
@@ -143,23 +143,26 @@ for (const kind of ['member', 'client'])
     t.like(await failure(jobs.result('echo', id)), { code: 'FORGOTTEN' })
   })
 
-longTest('W21: more awaited results than watches lock out neither the runner nor the program', async (t) => {
-  const { sim } = await scene(t, { nodes: ['hub', 'a'], store: true, jobs: true })
-  const { runner } = await sim.settle(sim.node('a').jobs.status())
-  const next = sim.node(runner === 'a' ? 'hub' : 'a')
-  const added = await sim.settle(Promise.all(times(4200, (index) => next.jobs.add('echo', index))))
-  const results = Promise.all([...added, ...added].map(({ id }) => next.jobs.result('echo', id)))
-  await sim.run(900)
-  await sim.stop(runner)
-  t.true((await sim.settle(next.store.watch('own/').next())).value.reset)
-  next.handle('echo', (body) => body)
-  t.deepEqual(
-    await sim.settle(results),
-    times(8400, (index) => index % 4200),
-  )
-})
+longTest(
+  'W21: more pending jobs.result() calls than the watch limit block neither the runner nor store.watch()',
+  async (t) => {
+    const { sim } = await scene(t, { nodes: ['hub', 'a'], store: true, jobs: true })
+    const { runner } = await sim.settle(sim.node('a').jobs.status())
+    const next = sim.node(runner === 'a' ? 'hub' : 'a')
+    const added = await sim.settle(Promise.all(times(4200, (index) => next.jobs.add('echo', index))))
+    const results = Promise.all([...added, ...added].map(({ id }) => next.jobs.result('echo', id)))
+    await sim.run(900)
+    await sim.stop(runner)
+    t.true((await sim.settle(next.store.watch('own/').next())).value.reset)
+    next.handle('echo', (body) => body)
+    t.deepEqual(
+      await sim.settle(results),
+      times(8400, (index) => index % 4200),
+    )
+  },
+)
 
-test('W21: the waiters for one job share a watch, and read `aside/` only after a silent second', async (t) => {
+test('W21: jobs.result() calls for one job share a watch, and look for a quarantined record only after 1 s', async (t) => {
   const reads = []
   const wrapStore = (source) =>
     changed(
@@ -181,7 +184,7 @@ test('W21: the waiters for one job share a watch, and read `aside/` only after a
   t.deepEqual(counts(), [1, 2])
 })
 
-test('W21: awaited results share their reads and their poll', async (t) => {
+test('W21: 300 concurrent jobs.result() calls are batched into fewer than 60 store requests', async (t) => {
   const { sim } = await scene(t, { jobs: ['hub'] })
   const { jobs } = sim.node('a')
   const added = await sim.settle(Promise.all(times(300, (index) => jobs.add('echo', index))))
@@ -196,7 +199,7 @@ test('W21: awaited results share their reads and their poll', async (t) => {
   )
 })
 
-test('W21: a damaged record, or a waiter that gives up, affects no other waiter', async (t) => {
+test('W21: a damaged record, an abort or a timeout in one jobs.result() call affects no other call', async (t) => {
   const { sim, store } = await scene(t, { jobs: ['hub'] })
   const { jobs } = sim.node('a')
   const ids = ['first', 'damaged', 'aborted', 'hasty', 'fine', 'last']

@@ -10,7 +10,7 @@ import { inDoubt, ROOT, scene, times } from './producer-scene.ts'
 const nested = (depth) => (depth === 0 ? 1 : [nested(depth - 1)])
 
 for (const kind of ['member', 'client']) {
-  test(`a ${kind} gets each body back as it was at the add, under any id`, async (t) => {
+  test(`jobs.get() on a ${kind} returns the body as it was at jobs.add(), also for ids with special characters`, async (t) => {
     const { sim, partyOf } = await scene(t)
     const { jobs } = await partyOf(kind)
     const bodies = [undefined, null, Buffer.from('ab'), { at: new Date(5), big: 2n ** 60n }, nested(32)]
@@ -29,7 +29,7 @@ for (const kind of ['member', 'client']) {
     t.deepEqual((await sim.settle(jobs.get('mail', '7'))).body, { n: 1 })
   })
 
-  test(`W15: the adds of a ${kind} in one turn share transactions, and a taken id stops no other`, async (t) => {
+  test(`W15: a ${kind}'s jobs.add() calls in one event loop turn are batched, and a duplicate id blocks no other`, async (t) => {
     const { sim, engine, partyOf } = await scene(t)
     const { jobs } = await partyOf(kind)
     const added = await sim.settle(Promise.all(times(96, (n) => jobs.add('mail', n))))
@@ -48,7 +48,7 @@ for (const kind of ['member', 'client']) {
     t.like(await sim.settle(jobs.get('mail', 'new')), { body: 1 })
   })
 
-  test(`"with" of a ${kind} commits together with the job, or not at all`, async (t) => {
+  test(`jobs.add() on a ${kind} commits the writes of its "with" option atomically with the job`, async (t) => {
     const { sim, store, keys, partyOf } = await scene(t)
     const { jobs } = await partyOf(kind)
     await sim.settle(store.put('cart', 1))
@@ -72,7 +72,7 @@ for (const kind of ['member', 'client']) {
     ['has committed', true, false],
     ['has committed, and its job is gone', true, true],
   ])
-    test(`W16: an add of a ${kind} whose first try ${fate} happens once, and says so`, async (t) => {
+    test(`W16: jobs.add() on a ${kind} is idempotent and returns added: true if its in-doubt write ${fate}`, async (t) => {
       const { sim, store, engine, keys, partyOf } = await scene(t)
       const { jobs } = await partyOf(kind)
       engine.around = async (commit) => {
@@ -87,7 +87,7 @@ for (const kind of ['member', 'client']) {
       t.is((await keys('now/')).length, isGone ? 0 : 1)
     })
 
-  test(`a ${kind} pages through both lanes of waiting jobs`, async (t) => {
+  test(`jobs.list() on a ${kind} pages through immediate and delayed waiting jobs in due order`, async (t) => {
     const { sim, partyOf } = await scene(t)
     const { jobs } = await partyOf(kind)
     const options = [{ delay: 9000 }, {}, { delay: 5000 }, {}, { at: new Date('2400-01-01') }]
@@ -104,7 +104,7 @@ for (const kind of ['member', 'client']) {
     t.deepEqual(await sim.settle(jobs.list('mail', 'failed')), { jobs: [] })
   })
 
-  test(`close() of a ${kind} waits for a burst that nobody awaits, and later adds fail`, async (t) => {
+  test(`close() on a ${kind} waits for unawaited jobs.add() calls, and later ones reject with CLOSED`, async (t) => {
     const { sim, keys, failure, partyOf } = await scene(t)
     const party = await partyOf(kind)
     for (let n = 0; n < 2000; n++) void party.jobs.add('mail', n)
@@ -113,7 +113,7 @@ for (const kind of ['member', 'client']) {
     t.like(await failure(party.jobs.add('mail', 0)), { code: 'CLOSED', outcome: 'not-sent' })
   })
 
-  test(`a burst of a ${kind} fails together while the store is down`, async (t) => {
+  test(`a burst of jobs.add() calls on a ${kind} all reject with STORE_UNAVAILABLE while the store is down`, async (t) => {
     const { sim, partyOf } = await scene(t)
     const { jobs } = await partyOf(kind)
     sim.cutStore('hub')
@@ -127,7 +127,7 @@ for (const kind of ['member', 'client']) {
   })
 }
 
-test('W16: the add of a client whose node dies after the commit happens once, through the next', async (t) => {
+test("W16: a client's jobs.add() adds the job once when its node crashes right after the commit", async (t) => {
   const { sim, engine, keys, partyOf } = await scene(t)
   const client = await partyOf('client')
   engine.around = async (commit) => {
@@ -141,7 +141,7 @@ test('W16: the add of a client whose node dies after the commit happens once, th
   t.is((await keys('now/')).length, 1)
 })
 
-test('W16: an add that stays in doubt says so, and names its id', async (t) => {
+test('W16: jobs.add() whose commit stays in doubt rejects with the outcome "unknown" and names the job id', async (t) => {
   const { sim, engine, failure } = await scene(t)
   engine.around = () => Promise.reject(inDoubt())
   const error = await failure(sim.node('a').jobs.add('mail', 0, { id: '7' }), 45_000)
@@ -149,7 +149,7 @@ test('W16: an add that stays in doubt says so, and names its id', async (t) => {
   t.regex(error.message, /^Cannot add a job of "mail": .* repeat it with the id "7"$/)
 })
 
-test('an aborted add that was not sent adds nothing, and its neighbor is added', async (t) => {
+test('jobs.add() aborted before it is sent adds nothing, and the other job of its batch is added', async (t) => {
   const { sim, keys, failure } = await scene(t)
   const { jobs } = sim.node('a')
   const stop = new AbortController()
@@ -160,7 +160,7 @@ test('an aborted add that was not sent adds nothing, and its neighbor is added',
   t.deepEqual(await keys('id/'), [`${ROOT}id/mail/stays/`])
 })
 
-test('a closing node waits for the adds of its last handler, but not for an endless loop', async (t) => {
+test('close() waits for the jobs.add() calls of a draining handler, but not for an endless loop of them', async (t) => {
   const { sim, keys } = await scene(t)
   const node = sim.node('a')
   node.handle('order', async () => {
@@ -180,7 +180,7 @@ test('a closing node waits for the adds of its last handler, but not for an endl
   t.is(await loop, 'CLOSED')
 })
 
-test('W17: replicas add a schedule once, an unchanged one keeps its time, and another is a change', async (t) => {
+test('W17: re-adding an identical cron job is a no-op that keeps its time, and a new body updates it', async (t) => {
   const { sim, keys } = await scene(t)
   const add = (name, body) => sim.node(name).jobs.add('clean', body, { id: 'n', cron: '*/10 * * * * *' })
   const first = await sim.settle(Promise.all([add('a', 1), add('b', 1)]))
@@ -199,7 +199,7 @@ test('W17: replicas add a schedule once, an unchanged one keeps its time, and an
   )
 })
 
-test('add gives QUEUE_FULL at too many failed jobs, at the warning "quota" and at a full engine', async (t) => {
+test('jobs.add() rejects with QUEUE_FULL on too many failed jobs, a quota warning or a full store', async (t) => {
   const { sim, store, engine, failure } = await scene(t)
   const { jobs } = sim.node('a')
   const refuses = async (verb, text) => {
@@ -230,7 +230,7 @@ test('add gives QUEUE_FULL at too many failed jobs, at the warning "quota" and a
   await refuses('other', /80 %/)
 })
 
-test('without a member with "jobs", add warns once, and cancel names the cure', async (t) => {
+test('if no node has the jobs option, jobs.add() warns once and jobs.cancel() rejects with NO_PROVIDER', async (t) => {
   const { sim, failure, partyOf } = await scene(t)
   for (const kind of ['member', 'client']) {
     const { jobs } = await partyOf(kind)
@@ -242,7 +242,7 @@ test('without a member with "jobs", add warns once, and cancel names the cure', 
   t.is(sim.trace.filter((line) => line.includes('no member has the option "jobs"')).length, 2)
 })
 
-test('while the only runner is away, cancel names it, and does not advise the option "jobs"', async (t) => {
+test('while the only runner is down, the NO_PROVIDER error of jobs.cancel() names it and advises a retry', async (t) => {
   await using sim = await simulate({
     seed: 1,
     nodes: ['alpha', 'runner'],
@@ -261,7 +261,7 @@ test('while the only runner is away, cancel names it, and does not advise the op
   t.regex(error.message, /no runner is up; "runner" had the option "jobs", so retry when it is back$/)
 })
 
-test('each wrong argument is refused with its cure, and nothing is written', async (t) => {
+test('the jobs API rejects each invalid argument with a remedy, and writes nothing to the store', async (t) => {
   const { sim, keys, failure } = await scene(t)
   const { jobs } = sim.node('a')
   const add = (options, body?) => jobs.add('mail', body, options)
@@ -306,7 +306,7 @@ test('each wrong argument is refused with its cure, and nothing is written', asy
   t.deepEqual(await keys(''), [])
 })
 
-test('a program can keep "jobs" as its own property, verb, task and lock', async (t) => {
+test('an application can still use the name "jobs" for its own node property, verb, task and lock', async (t) => {
   const { sim } = await scene(t)
   const node = sim.node('a')
   node.jobs = []
@@ -317,7 +317,7 @@ test('a program can keep "jobs" as its own property, verb, task and lock', async
   t.deepEqual(node.jobs, ['task', 'verb'])
 })
 
-test('the simulator refuses "jobs" without a store, or with an unknown node', async (t) => {
+test('simulate() rejects the jobs option without a store, or with an unknown node name', async (t) => {
   await t.throwsAsync(simulate({ seed: 1, nodes: ['a'], jobs: true }), { message: /give store too/ })
   await t.throwsAsync(simulate({ seed: 1, nodes: ['a'], store: true, jobs: ['b'] }), {
     message: /jobs is true/,

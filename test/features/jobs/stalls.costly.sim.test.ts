@@ -8,7 +8,7 @@ const SMALL = { nodes: ['store', 'w'], jobs: ['store'] }
 const causesOf = ({ verbs }) =>
   Object.fromEntries(verbs.map(({ verb, isStalled, stallCause }) => [verb, isStalled && stallCause]))
 
-test('W28: a verb is stalled after a minute, with its cause, unless something explains it', async (t) => {
+test('W28: jobs.status() marks a verb stalled after a minute, unless a pause, limit or running job explains it', async (t) => {
   const { sim, jobs, work, jumpTo } = await scene(t, SMALL)
   for (const verb of ['long', 'slow', 'paused', 'limited', 'replaced'])
     work('w', { concurrency: verb === 'long' ? 1 : 4 }, verb)
@@ -38,7 +38,7 @@ test('W28: a verb is stalled after a minute, with its cause, unless something ex
   t.false(causesOf(await jobs.status()).typo)
 })
 
-test('W28: a long backlog that moves is not stalled, and running jobs hide no missing runner', async (t) => {
+test('W28: an old backlog that makes progress is not stalled, but without a runner stallCause is no-runner', async (t) => {
   const { sim, jobs, work, addMany, jumpTo } = await scene(t, { nodes: ['store', 'a', 'w'], jobs: ['a'] })
   await addMany(40, { ms: 500 })
   await jumpTo(HOUR)
@@ -67,7 +67,7 @@ test('the runner warns once of each verb whose due jobs have had no worker for 1
   t.is(warnings().length, 2)
 })
 
-test('jobs that wait after an error are a note with the newest error, and no finding', async (t) => {
+test('jobs in backoff appear in jobNotes() with the newest error, and not in jobProblems()', async (t) => {
   const { sim, jobs } = await scene(t, SMALL)
   sim.node('w').handle('v', (text) => Promise.reject(new Error(text)))
   for (const text of ['old', 'new\nline']) {
@@ -79,7 +79,7 @@ test('jobs that wait after an error are a note with the newest error, and no fin
   t.regex(jobNotes(status)[0].text, /wait after an error: 2; the newest is: new/)
 })
 
-test('past and planned verbs hide no verb with work, and too many with work are reported', async (t) => {
+test('with over 100 verbs, jobs.status() prefers those with work, and jobs-omitted reports any left out', async (t) => {
   const { sim, jobs } = await scene(t, SMALL)
   const addAll = (prefix, options) =>
     sim.settle(

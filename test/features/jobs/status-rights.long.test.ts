@@ -4,7 +4,7 @@ import test from 'ava'
 import { HANGS_MS, startClient, startNode } from '../../support/mesh.ts'
 import { secureFiles } from '../../support/secure-mesh.ts'
 
-test('a client sees the jobs of its scopes, and with the right to the status all', async (t) => {
+test('jobs.status() shows a client the verbs of its jobs scopes, or all verbs with the status permission', async (t) => {
   const { peers, invite, authority, folder } = await secureFiles(t, ['alpha'])
   const own = { invite: invite('alpha'), stateDir: folder, store: true }
   const alpha = await startNode(t, { name: 'alpha', peers, ...own })

@@ -34,7 +34,7 @@ async function scene(t, options = {}) {
   return { sim, jobs, store, read, addMany, status }
 }
 
-test('the status of jobs is empty without a store, and costs one read without jobs', async (t) => {
+test('jobs.status() is empty without a store, and costs one read on a store without jobs', async (t) => {
   for (const store of [false, ['hub']]) {
     const { status, read } = await scene(t, { store })
     t.deepEqual(await status(), { runner: undefined, candidates: [], verbs: [], more: false })
@@ -42,7 +42,7 @@ test('the status of jobs is empty without a store, and costs one read without jo
   }
 })
 
-test('the status counts the due jobs of both lanes without a runner, also for a client', async (t) => {
+test('jobs.status() counts due immediate and delayed jobs without a runner, also on a client', async (t) => {
   const { sim, jobs, status } = await scene(t)
   sim.node('web').handle('a/b', () => {})
   for (const options of [{}, { delay: 1000 }, { delay: 3_600_000 }, { id: 'night', cron: '0 0 29 2 *' }])
@@ -61,7 +61,7 @@ test('the status counts the due jobs of both lanes without a runner, also for a 
   }
 })
 
-test('the status stops counting a long backlog or large bodies, and still reaches the next verb', async (t) => {
+test('jobs.status() caps the due count of a long backlog or large bodies, and still lists the next verb', async (t) => {
   const { sim, jobs, addMany, status, read } = await scene(t)
   await addMany(1300, () => jobs.add('many', 1))
   await addMany(40, () => jobs.add('large', new Uint8Array(200_000)))
@@ -75,7 +75,7 @@ test('the status stops counting a long backlog or large bodies, and still reache
   t.true(read.bytes < 2 ** 21 && read.pages < 25, JSON.stringify(read))
 })
 
-test('the status has the first 100 verbs, and needs no read for each of them', async (t) => {
+test('jobs.status() returns the first 100 verbs, without a store read for each', async (t) => {
   const { jobs, addMany, status, read } = await scene(t)
   await addMany(130, (_, index) => jobs.add(`v${100 + index}`))
   const { verbs, more } = await status()
@@ -84,7 +84,7 @@ test('the status has the first 100 verbs, and needs no read for each of them', a
   t.true(read.pages < 20, `${read.pages}`)
 })
 
-test('the status finds the limits of a verb behind its pending schedules', async (t) => {
+test("jobs.status() returns a verb's limits even while many cron job changes are pending", async (t) => {
   const { sim, jobs, addMany, status } = await scene(t)
   for (const cron of ['0 1 * * *', '0 2 * * *'])
     await addMany(6, (_, id) => jobs.add('v', 1, { id: `${id}`, cron }))
@@ -92,7 +92,7 @@ test('the status finds the limits of a verb behind its pending schedules', async
   t.deepEqual((await status()).verbs[0].limits, { perSecond: 2 })
 })
 
-test('the status leaves out malformed records, and names a store that it cannot read', async (t) => {
+test('jobs.status() skips malformed records, and reports STORE_UNAVAILABLE for an unreachable store', async (t) => {
   const { sim, jobs, store, status } = await scene(t)
   await sim.settle(jobs.add('mail'))
   const keys = [

@@ -47,7 +47,7 @@ const ENDS = {
 }
 
 for (const [how, end] of Object.entries(ENDS))
-  test(`W10: a job keeps its context and its slot after its runner has ${how}`, async (t) => {
+  test(`W10: a running job keeps its context and its worker slot after its runner has ${how}`, async (t) => {
     const all = await scene(t)
     const { sim, worker, contexts, work, start, ask, logged } = all
     sim.node('next').handle('headers', (_, { headers, attempt }) => ({ headers, attempt }))
@@ -90,7 +90,7 @@ test("W10: a job's call to its closing runner waits for the restart of that memb
   t.like(await ask({ runs: ['a'] }), [{ state: 'done', result: 7 }])
 })
 
-test('W10: the deadline begins with the handler, and fails a job that hangs', async (t) => {
+test("W10: a job's deadline starts with its handler, and a handler that exceeds it fails with EXPIRED", async (t) => {
   const { sim, worker, contexts, work, start, ask, logged } = await scene(t)
   worker.handle('work', work, { concurrency: 1 })
   const before = start('before', 5000)
@@ -106,7 +106,7 @@ test('W10: the deadline begins with the handler, and fails a job that hangs', as
   t.is(logged(/event handler:overdue/), 1)
 })
 
-test('W10: a cancel aborts the signal, or keeps the job from beginning', async (t) => {
+test("W10: canceling aborts a running job's signal, and keeps a job that arrives later from starting", async (t) => {
   const { sim, contexts, start, ask } = await scene(t)
   void start('a', 500)
   await sim.runUntil(() => contexts.has('a'))
@@ -116,7 +116,7 @@ test('W10: a cancel aborts the signal, or keeps the job from beginning', async (
   t.false(contexts.has('b'))
 })
 
-test('W11: the worker reports each kind of outcome, behind middleware and schema', async (t) => {
+test('W11: a worker reports each kind of job result and error, and applies middleware and the body schema', async (t) => {
   const { sim, worker, start, ask, logged } = await scene(t)
   const deep = Array.from({ length: 31 }).reduce((inner) => [inner], new Date(7))
   const throwing = (thrown) => () => Promise.reject(thrown)
@@ -151,14 +151,14 @@ test('W11: the worker reports each kind of outcome, behind middleware and schema
   t.is(logged(/The job "unencodable" of "work" is done, but its result is dropped/), 1)
 })
 
-test('W11: `retry: false` holds also when the rest of the data cannot be encoded', async (t) => {
+test('W11: a job error with retry: false is final even if the rest of its data cannot be encoded', async (t) => {
   const { sim, worker, start, ask } = await scene(t)
   worker.handle('work', () => Promise.reject({ message: 'no', data: { retry: false, run() {} } }))
   t.like(await sim.settle(start('a')), { remote: { data: { retry: false } } })
   t.like(await ask({ runs: ['a'] }), [{ state: 'failed', isFinal: true }])
 })
 
-test('W11: large results come in several replies', async (t) => {
+test("W11: a worker splits large job results across several replies to the runner's queries", async (t) => {
   const { sim, worker, start, ask } = await scene(t)
   worker.handle('work', () => Buffer.alloc(256 * KIB))
   const runs = Array.from({ length: 20 }, (_, index) => `${index}`)
@@ -168,7 +168,7 @@ test('W11: large results come in several replies', async (t) => {
   t.deepEqual(await statesOf(runs.slice(16)), Array(4).fill('done'))
 })
 
-test('W11: the memory of outcomes is bounded, and a result goes before its outcome', (t) => {
+test("W11: OutcomeCache is bounded, and evicts a job's result before the record of its outcome", (t) => {
   const outcomes = new OutcomeCache()
   const done = (size) => ({ state: 'done', result: { type: 'raw', bytes: Buffer.alloc(size) } })
   for (let run = 0; run <= 128; run++) outcomes.keep(`${run}`, done(256 * KIB), 0)
@@ -183,7 +183,7 @@ test('W11: the memory of outcomes is bounded, and a result goes before its outco
   t.deepEqual([outcomes.isDenied('0'), outcomes.isDenied('1')], [false, true])
 })
 
-test('W12: the late call of a former runner is refused, and goes to no other worker', async (t) => {
+test("W12: a worker that reported a job absent rejects the former runner's late call with NOT_ALLOWED", async (t) => {
   const { sim, worker, contexts, work, start, ask } = await scene(t)
   worker.handle('work', work, { concurrency: 1 })
   void start('before', 2000, { from: 'next' })
@@ -203,7 +203,7 @@ function closeOf({ sim, worker }, drain = MINUTE) {
 }
 
 for (const isRead of [true, false])
-  test(`W13: a closing worker stays for an outcome that is ${isRead ? '' : 'never '}read`, async (t) => {
+  test(`W13: a closing worker waits, for a limited time, on a job outcome that is ${isRead ? '' : 'never '}read`, async (t) => {
     const all = await scene(t)
     const { sim, start, ask } = all
     void start('a', 2000)
@@ -216,7 +216,7 @@ for (const isRead of [true, false])
     t.is(Math.round((await sim.settle(closed)) / 1000), isRead ? 10 : 2 + UNREAD_MS / 1000)
   })
 
-test('W13: a closing worker stays for the outcome of an orphan whose call still seems open', async (t) => {
+test("W13: a closing worker waits to deliver an orphaned job's outcome, even if its call still seems open", async (t) => {
   const all = await scene(t)
   const { sim, start, ask } = all
   void start('a', 2000)
@@ -227,7 +227,7 @@ test('W13: a closing worker stays for the outcome of an orphan whose call still 
   t.like(await ask({ runs: ['a'] }), [{ state: 'done', result: 2000 }])
 })
 
-test('W13: the end of the drain aborts a job without a runner, and reports what it cuts off', async (t) => {
+test('W13: at the end of the drain, close() aborts an orphaned job with CLOSED and logs what it cut off', async (t) => {
   const all = await scene(t)
   const { sim, contexts, start, logged } = all
   void start('short', 1000)
@@ -242,7 +242,7 @@ test('W13: the end of the drain aborts a job without a runner, and reports what 
   t.is(logged(/(Jobs that still ran|waited for a runner) after 5000 ms and were cut off: 1/), 2)
 })
 
-test('W13: a closing worker begins no job, not even one of its own runner', async (t) => {
+test('W13: a closing worker starts no new job, not even one from a runner on the same node', async (t) => {
   const all = await scene(t)
   const { sim, contexts, start } = all
   void start('before', 3000)
@@ -267,7 +267,7 @@ test('W13: a job of a closing worker runs once, although its runner crashes', as
   t.is(logged(/cut off/), 0)
 })
 
-test('W14: neither a client nor a program makes a job with the header', async (t) => {
+test('W14: neither a client nor application code can forge a job with the reserved header zmqnet.job', async (t) => {
   const { sim, worker, ask } = await scene(t)
   const headers = attemptHeaders({ run: 'forged', attempt: 3, deadlineMs: 1000 })
   const seen = []
@@ -293,7 +293,7 @@ test('W14: neither a client nor a program makes a job with the header', async (t
   t.deepEqual(await ask({ runs: ['forged'] }), [{ state: 'absent' }])
 })
 
-test('W14: only the runner gets the task and the lock zmqnet.jobs, and other names stay free', async (t) => {
+test('W14: the task and lock name zmqnet.jobs is reserved for the runner, and other names stay usable', async (t) => {
   const { sim, worker } = await scene(t, { store: true })
   const client = await sim.client('worker')
   const taken = { code: 'INVALID_ARGUMENT', message: /the runner of jobs has this name/ }

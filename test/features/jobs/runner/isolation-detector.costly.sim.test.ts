@@ -6,7 +6,7 @@ import { scene } from './scene.ts'
 const HUBS = { nodes: ['w', 'a', 'b'], store: ['a', 'b'] }
 
 for (const hasHandler of [false, true])
-  test(`W22: a cut-off runner ${hasHandler ? 'with' : 'without'} a handler gives way within 15 s`, async (t) => {
+  test(`W22: a partitioned runner ${hasHandler ? 'with' : 'without'} a handler is replaced within 15 s`, async (t) => {
     const { sim, jobs, starts, work, runner } = await scene(t, HUBS)
     const name = runner()
     work('w')
@@ -22,7 +22,7 @@ for (const hasHandler of [false, true])
     t.is(await jobs.result('v', 'long'), 1)
   })
 
-test('W22: a runner whose mesh has really died gets its lock back, and fails the lost attempt', async (t) => {
+test('W22: a runner whose peers all crashed offers its lock once, regains it, and fails the lost attempt', async (t) => {
   const { sim, work, starts, failures, runner } = await scene(t, HUBS)
   const name = runner()
   work('w')
@@ -33,7 +33,7 @@ test('W22: a runner whose mesh has really died gets its lock back, and fails the
   t.is(sim.trace.filter((line) => line.includes('offers its lock')).length, 1)
 })
 
-test('W22: a verb without a worker makes no runner of a healthy mesh resign', async (t) => {
+test('W22: the runner of a healthy mesh does not resign because a verb has no worker', async (t) => {
   const { sim, jobs, runner } = await scene(t, HUBS)
   const name = runner()
   await jobs.add('v')
@@ -41,7 +41,7 @@ test('W22: a verb without a worker makes no runner of a healthy mesh resign', as
   t.is(runner(), name)
 })
 
-test('W22: two candidates that are cut off pass the lock on to the third', async (t) => {
+test('W22: when two of three runner candidates are partitioned off, the third becomes the runner', async (t) => {
   const hubs = ['a', 'b', 'c']
   const { sim, jobs, work, runner } = await scene(t, { nodes: ['w', ...hubs], store: hubs, jobs: hubs })
   const healthy = hubs.findLast((name) => name !== runner())

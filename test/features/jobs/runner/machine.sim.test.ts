@@ -68,7 +68,7 @@ function machine(members = [member('w', 100)], values = new Map()) {
   return { queue, view, seen, values, keysIn, settle, add, endCalls, pass }
 }
 
-test('W3: a queue reads each job of a backlog once, holds only its head, and then sleeps', (t) => {
+test('W3: JobQueue reads each job of a backlog once, with a bounded read-ahead, and then goes idle', (t) => {
   const { queue, view, seen, settle, add, endCalls, pass, keysIn } = machine()
   add(3000)
   settle()
@@ -85,7 +85,7 @@ test('W3: a queue reads each job of a backlog once, holds only its head, and the
   t.deepEqual([keysIn('id'), keysIn('ends'), queue.idleMs(view)], [[], [], Number.POSITIVE_INFINITY])
 })
 
-test('W3: a queue reads each lane from a cursor, so it passes no key that it has deleted', (t) => {
+test('W3: JobQueue reads each key range from a cursor, so it never scans over keys that it has deleted', (t) => {
   const { queue, view, seen, settle, add, endCalls, pass, keysIn } = machine()
   const passed = []
   for (let round = 0; round < 5; round++) {
@@ -105,7 +105,7 @@ test('W3: a queue reads each lane from a cursor, so it passes no key that it has
   t.deepEqual([passed, keysIn('id')], [[], []])
 })
 
-test('W7: the count of failed jobs is exact after each commit, warns early, and closes the verb at its limit', (t) => {
+test('W7: JobQueue counts failed jobs exactly, warns near the limit, and marks the verb full at 100000', (t) => {
   const before = 99_900
   const values = new Map([[prefixOf('count', 'v'), Counts.encode({ done: 0, failed: before })]])
   const { queue, seen, settle, add, endCalls, keysIn } = machine([member('w', 300)], values)
@@ -132,7 +132,7 @@ test('W7: the count of failed jobs is exact after each commit, warns early, and 
   t.true(seen.commits - commits < 60, 'commands share transactions')
 })
 
-test('W2: an outcome and a `cancel` in one round have one order, and a long error is cut', (t) => {
+test("W2: JobQueue applies a job's outcome before a cancel of the same round, and truncates a long error", (t) => {
   const { queue, seen, settle, add, values, keysIn } = machine()
   add(2)
   settle()
@@ -145,7 +145,7 @@ test('W2: an outcome and a `cancel` in one round have one order, and a long erro
   t.is(values.get(keysIn('failed')[0]).error, '😀'.repeat(1024))
 })
 
-test('W5: an orphan waits for a silent worker until its deadline, and for no other member', (t) => {
+test('W5: an orphaned job waits until its deadline for an unresponsive worker, but not for other members', (t) => {
   const former = machine()
   former.add(1)
   former.settle()
@@ -167,7 +167,7 @@ test('W5: an orphan waits for a silent worker until its deadline, and for no oth
   ])
 })
 
-test('W5: a denial gives an attempt back only when the process that got the call denies it', (t) => {
+test('W5: an attempt is refunded only if the worker incarnation that got the call reports the job absent', (t) => {
   const attemptAfter = (incarnation, report) => {
     const { queue, view, seen, values, keysIn, settle, add } = machine()
     add(1)

@@ -7,7 +7,7 @@ import { HOUR, scene } from './scene.ts'
 
 const timezone = 'Europe/Kyiv'
 
-test('a postponed schedule is a finding until a complete runner has stored its true time', async (t) => {
+test('a cron job whose time zone the runner lacks is reported as postponed until another runner takes over', async (t) => {
   const { sim, jobs, starts, work, jumpTo, runner } = await scene(t)
   work('w')
   await jobs.add('v', {}, { id: 'nightly', cron: '0 3 * * *', timezone })

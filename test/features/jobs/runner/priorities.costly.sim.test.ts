@@ -5,7 +5,7 @@ import { scene } from './scene.ts'
 
 const idsOf = (starts) => starts.map(({ id }) => id)
 
-test('W25: a higher priority passes a backlog, also when it is delayed, retried or scheduled', async (t) => {
+test('W25: a higher-priority job overtakes a backlog, also when it is delayed, retried or scheduled', async (t) => {
   const { sim, jobs, starts, work, addMany } = await scene(t)
   await addMany(300, { ms: 100 })
   for (const [id, priority] of Object.entries({ low: 1, high: 10, equal: 10, none: 0 }))
@@ -22,7 +22,7 @@ test('W25: a higher priority passes a backlog, also when it is delayed, retried 
   )
 })
 
-test('W25: a burst with all priorities runs once each and in order, across a change of runner', async (t) => {
+test('W25: jobs of all priorities run once each and in priority order after a runner failover', async (t) => {
   const { sim, starts, work, runner, keys } = await scene(t)
   const add = (_, index) =>
     sim.node('x').jobs.add('v', { priority: index % 11 }, { priority: index % 11, keep: 0 })
@@ -39,7 +39,7 @@ test('W25: a burst with all priorities runs once each and in order, across a cha
   )
 })
 
-test('W25: a command takes its job from the index, and stale entries hold up no job', async (t) => {
+test('W25: cancel, replace and promote update the priority index, and stale entries block no job', async (t) => {
   const { sim, jobs, starts, work, keys } = await scene(t)
   const { store } = sim.node('x')
   for (const id of ['cancelled', 'replaced', 'promoted'])

@@ -57,7 +57,7 @@ async function refusing(t, refuses, code = 'INVALID_ARGUMENT') {
 }
 
 for (const code of ['INVALID_ARGUMENT', 'TOO_LARGE'])
-  test(`W29: a job whose error is refused with ${code} fails, and its batch goes on`, async (t) => {
+  test(`W29: if the store refuses a job's error with ${code}, that job fails and the rest of its batch commits`, async (t) => {
     const { jobs, failures, runBatch, warns } = await refusing(t, /poison/, code)
     const status = await runBatch(() => Promise.reject(new Error('poison')))
     t.like(status, { done: 40, failed: 41, running: 0, due: 0 })
@@ -66,13 +66,13 @@ for (const code of ['INVALID_ARGUMENT', 'TOO_LARGE'])
     t.true(warns(/The store refuses a write for the jobs of "v": not this/))
   })
 
-test('W29: a refused result is dropped, and its job is done', async (t) => {
+test("W29: if the store refuses a job's result, the job is done with resultDropped", async (t) => {
   const { jobs, runBatch } = await refusing(t, /poison/)
   t.like(await runBatch(() => 'poison'), { done: 41, failed: 40, running: 0, due: 0 })
   t.like(await jobs.get('v', 'bad'), { state: 'done', result: undefined, resultDropped: true })
 })
 
-test('W29: a job whose claim is refused fails without a start, and can be retried', async (t) => {
+test('W29: if the store refuses to mark a job as running, the job fails unstarted and can be retried', async (t) => {
   const { jobs, engine, keys, runBatch } = await refusing(t, /running\/v\/bad/)
   t.like(await runBatch(() => 7, { priority: 3 }), { done: 40, failed: 41, running: 0, due: 0 })
   t.like(await jobs.get('v', 'bad'), { ...FAILED, attempt: 0 })
@@ -82,7 +82,7 @@ test('W29: a job whose claim is refused fails without a start, and can be retrie
   t.is(await jobs.result('v', 'bad'), 7)
 })
 
-test('W29: a schedule outlives a run whose outcome is refused', async (t) => {
+test('W29: a cron job stays scheduled when the store refuses the outcome of one of its runs', async (t) => {
   const { sim, jobs } = await refusing(t, /poison/)
   sim.node('a').handle('v', () => Promise.reject(new Error('poison')))
   await jobs.add('v', 1, { id: 'bad', cron: '0 0 1 1 *' })
@@ -96,7 +96,7 @@ for (const [state, refuses] of [
   ['waiting', /(running|failed)\/v\/(\d+\/)?bad/],
   ['running', /(ends|failed)\/v\/\d+\/bad/],
 ])
-  test(`W29: a ${state} job whose failure is refused too is skipped, and can be cancelled`, async (t) => {
+  test(`W29: a ${state} job that the store refuses even to mark as failed is skipped, and can be canceled`, async (t) => {
     const { jobs, runBatch, warns } = await refusing(t, refuses)
     t.like(await runBatch(() => 7), { done: 40, failed: 40 })
     t.like(await jobs.get('v', 'bad'), { state })
@@ -104,7 +104,7 @@ for (const [state, refuses] of [
     t.true(await jobs.cancel('v', 'bad'))
   })
 
-test('W29: a command whose write is refused rejects, and the next one works', async (t) => {
+test('W29: jobs.promote() rejects when the store refuses its write, and a later jobs.cancel() works', async (t) => {
   const { jobs, engine } = await refusing(t, undefined)
   await jobs.add('v', 1, { id: 'bad', delay: HOUR })
   engine.refuses = /later\/v\/\d+\/bad/
@@ -112,7 +112,7 @@ test('W29: a command whose write is refused rejects, and the next one works', as
   t.true(await jobs.cancel('v', 'bad'))
 })
 
-test('W29: records that lead to a value or a key over the limit do not hold up their verb', async (t) => {
+test("W29: job records that lead to an oversized store key or value do not block the verb's other jobs", async (t) => {
   const { sim, jobs, work } = await scene(t, { nodes: ['store', 'a'], jobs: ['a'] })
   const huge = { ...JOB, headers: { filling: 'x'.repeat(256 * 1024 - 130) } }
   const astray = [keyOf('id', 'v', 'astray'), IdRecord.encode({ state: 'open', key: 'k'.repeat(2000) })]
@@ -124,7 +124,7 @@ test('W29: records that lead to a value or a key over the limit do not hold up t
   await jobs.result('v', (await jobs.add('v', {})).id, { deadline: 1000 })
 })
 
-test('W1: a store that refuses for another reason is awaited', async (t) => {
+test('W1: the runner retries a commit that fails with STORE_FAILED until the store accepts it', async (t) => {
   const { sim, jobs, engine, work } = await refusing(t, /ends\/v/, 'STORE_FAILED')
   work('a')
   await jobs.add('v', { reply: 7 }, { id: 'j' })
@@ -133,7 +133,7 @@ test('W1: a store that refuses for another reason is awaited', async (t) => {
   t.is(await jobs.result('v', 'j'), 7)
 })
 
-test('W7: a stored error is well-formed, and is cut between characters', (t) => {
+test("W7: a failed job's error text is stored as well-formed Unicode, truncated at a character boundary", (t) => {
   const outcome = { state: 'failed', error: `\ud83c${'🎉'.repeat(2000)}`, isFinal: true }
   const { failure } = ended('v', { job: JOB, outcome }, { wallNow: 0, jitter: 0 })
   t.is(failure.error, `\ufffd${'🎉'.repeat(1023)}`)

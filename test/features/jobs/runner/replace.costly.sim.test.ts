@@ -6,7 +6,7 @@ import { HOUR, scene } from './scene.ts'
 const REPLACE = { id: 'j', replace: true }
 const repliesOf = (starts) => starts.map(({ body }) => body.reply)
 
-test('W26: a replacement takes the place of a waiting, done or failed job, with all attempts', async (t) => {
+test('W26: replace: true replaces a waiting, done or failed job, and resets its attempts', async (t) => {
   const { sim, jobs, starts, work, keys } = await scene(t)
   work('w')
   t.deepEqual(await jobs.add('v', { reply: 1 }, { ...REPLACE, delay: HOUR }), { id: 'j', added: true })
@@ -24,7 +24,7 @@ test('W26: a replacement takes the place of a waiting, done or failed job, with 
 })
 
 for (const fault of ['none', 'stop', 'crash'])
-  test(`W26: one more run follows a running job, and does not overlap (fault: ${fault})`, async (t) => {
+  test(`W26: replacing a running job twice adds one more run, which does not overlap (runner fault: ${fault})`, async (t) => {
     const { sim, jobs, starts, work, runner, keys } = await scene(t)
     work('w')
     await jobs.add('v', { ms: 14_000, reply: 1 }, REPLACE)
@@ -38,7 +38,7 @@ for (const fault of ['none', 'stop', 'crash'])
     t.false((await keys()).some((key) => key.startsWith('former/')))
   })
 
-test('W26: cancel removes the replacement and aborts the run before it, and a schedule stays', async (t) => {
+test('W26: jobs.cancel() removes a replacement and aborts the running job; replace leaves a cron job alone', async (t) => {
   const { sim, jobs, starts, work, keys } = await scene(t)
   work('w')
   await jobs.add('v', { ms: 5000 }, REPLACE)
@@ -51,7 +51,7 @@ test('W26: cancel removes the replacement and aborts the run before it, and a sc
   t.deepEqual(await jobs.add('v', {}, REPLACE), { id: 'j', added: false, reason: 'exists' })
 })
 
-test("W26: the last of a burst wins, and nothing of the old job's client or headers stays", async (t) => {
+test("W26: the last of many replacements wins, and inherits neither the old job's client nor its headers", async (t) => {
   const { sim, jobs } = await scene(t)
   const client = await sim.client('x')
   sim.node('w').handle('v', (body, { client, headers }) => [body, client ?? null, headers.tenant ?? null])
@@ -70,7 +70,7 @@ test("W26: the last of a burst wins, and nothing of the old job's client or head
   t.deepEqual(await jobs.result('v', 'j'), [4, null, null])
 })
 
-test('W26: close() waits for a replacement that has begun', async (t) => {
+test('W26: close() waits for a pending jobs.add() with replace: true', async (t) => {
   const { sim, jobs } = await scene(t)
   const node = sim.node('x')
   await jobs.add('v', 1, { id: 'j' })
@@ -80,7 +80,7 @@ test('W26: close() waits for a replacement that has begun', async (t) => {
   t.like(await jobs.get('v', 'j'), { body: 2 })
 })
 
-test('W26: a command does not overtake the replacements before it, nor is it overtaken', async (t) => {
+test('W26: jobs.cancel(), jobs.promote() and replacements of one job apply in call order', async (t) => {
   const { sim, jobs, starts, work } = await scene(t)
   const own = sim.node('x').jobs
   const replace = (reply) => own.add('v', { reply }, { ...REPLACE, delay: HOUR })

@@ -6,7 +6,7 @@ import { HOUR, scene } from './scene.ts'
 
 const attemptsOf = (starts) => starts.map(({ attempt }) => attempt)
 
-test('W7: a job waits for a worker, backs off after errors, and is forgotten after `keep`', async (t) => {
+test('W7: a job waits for a worker, backs off after errors, and is deleted after its keep time', async (t) => {
   const { sim, jobs, starts, work, keys } = await scene(t)
   await jobs.add('v', { errors: 2, reply: new Date(5) }, { id: 'a/b', backoff: 1000, keep: 5000 })
   await sim.run(15_000)
@@ -24,7 +24,7 @@ test('W7: a job waits for a worker, backs off after errors, and is forgotten aft
   t.deepEqual(await keys(), [])
 })
 
-test('W7: a failed job is emitted and stays, `retry` grants its attempts anew, and `cancel` removes it', async (t) => {
+test('W7: a failed job emits job:failed, jobs.retry() resets its attempts, and jobs.cancel() removes it', async (t) => {
   const { sim, jobs, starts, failures, work, keys } = await scene(t)
   work('w')
   await jobs.add('v', { errors: 9 }, { id: 'j', attempts: 2, backoff: 0 })
@@ -47,7 +47,7 @@ test('W7: a failed job is emitted and stays, `retry` grants its attempts anew, a
   t.deepEqual([starts.length, starts[4].signal.aborted, await keys()], [5, true, []])
 })
 
-test('W7: a result that does not fit is dropped and reported, and the job is done', async (t) => {
+test('W7: a job result over 240 KiB is dropped with a warning, and the job is still done', async (t) => {
   const { sim, jobs } = await scene(t)
   sim.node('w').handle('v', (size) => Buffer.alloc(size))
   const sizes = [...Array(6).fill(240 * 1024), 240 * 1024 + 1]
@@ -79,7 +79,7 @@ for (const fault of ['stop', 'crash'])
     t.is(starts.length, added.length)
   })
 
-test('W6: a stop gives back the jobs that wait for a slot, and their deadline begins with the handler', async (t) => {
+test('W6: a stopping runner requeues a job that waits for a worker slot, without using its attempt or deadline', async (t) => {
   const { sim, jobs, starts, work, runner } = await scene(t)
   work('w', { concurrency: 1 })
   const call = sim.node('x').call('v', { ms: 6000 }, { deadline: 10_000 })
@@ -102,7 +102,7 @@ test('W6: the only node of a mesh commits the outcome of its long job before it 
   t.like(await jobs.get('v', 'j'), { state: 'done', attempt: 1, result: 1 })
 })
 
-test('W5: a blocked worker keeps its jobs and costs only its slots, and those of a dead one run again', async (t) => {
+test("W5: a stalled worker keeps its jobs without blocking others, and a crashed worker's job runs again", async (t) => {
   const { sim, jobs, starts, work, runner, addMany } = await scene(t)
   work('w', { concurrency: 2 })
   const [one] = await addMany(2, { ms: 1000 })
@@ -121,7 +121,7 @@ test('W5: a blocked worker keeps its jobs and costs only its slots, and those of
   t.deepEqual(attemptsOf(starts.slice(3)), [1, 2])
 })
 
-test('W4: `concurrency` and `perSecond` hold across a change of runner, and 0 pauses', async (t) => {
+test('W4: the concurrency and perSecond limits hold across a runner failover, and a limit of 0 pauses', async (t) => {
   const { sim, jobs, starts, work, runner, addMany } = await scene(t)
   const mostWithin = (ms, all) =>
     Math.max(...all.map((one) => all.filter(({ at }) => at >= one.at && at < one.at + ms).length))
@@ -147,7 +147,7 @@ test('W4: `concurrency` and `perSecond` hold across a change of runner, and 0 pa
   }
 })
 
-test('W8: malformed and newer records are set aside whole, and stop no queue', async (t) => {
+test('W8: job records that are malformed or of a newer format move to aside/ intact, and block no queue', async (t) => {
   const { sim, jobs, work, keys } = await scene(t)
   const { store } = sim.node('x')
   const bad = {
@@ -170,7 +170,7 @@ test('W8: malformed and newer records are set aside whole, and stop no queue', a
   t.true(sim.trace.some((line) => line.includes('a newer zmqnet wrote it')))
 })
 
-test('W8: cancel sets a malformed id record aside, and so frees the id', async (t) => {
+test('W8: jobs.cancel() moves a malformed id record to aside/, so that the id can be used again', async (t) => {
   const { sim, jobs, starts, work } = await scene(t)
   const { store } = sim.node('x')
   work('w')
@@ -186,7 +186,7 @@ test('W8: cancel sets a malformed id record aside, and so frees the id', async (
   t.true(starts[0].signal.aborted)
 })
 
-test('W3: a delay of a year survives jumps of the wall clock, and is never early', async (t) => {
+test('W3: a job delayed by a year survives wall clock jumps, and never starts early', async (t) => {
   const { jobs, starts, work, jumpTo } = await scene(t)
   work('w')
   await jobs.add('v', {}, { delay: 8760 * HOUR })
@@ -217,7 +217,7 @@ test('W7: a job that crashes its worker ends as failed, and the jobs beside it s
   for (const { id } of added) await jobs.result('v', id)
 })
 
-test('W1: a runner that has lost its lock gives back the attempts that it had not begun', async (t) => {
+test('W1: a runner that lost its lock refunds the attempts that it had claimed but not started', async (t) => {
   let onClaim = () => {}
   const noticeClaims = (engine) => ({
     commit(transaction, ms) {
@@ -243,7 +243,7 @@ test('W1: a runner that has lost its lock gives back the attempts that it had no
   t.deepEqual([starts.length, failures], [1, []])
 })
 
-test('the only node of a mesh does not warn of a missing runner when a job adds one during its drain', async (t) => {
+test('the only runner does not warn of a missing runner when a handler adds a job during close()', async (t) => {
   const { sim, jobs } = await scene(t, { nodes: ['store', 'a'], jobs: ['a'] })
   const node = sim.node('a')
   let proceed = (_?) => {}

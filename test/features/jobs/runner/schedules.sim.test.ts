@@ -6,7 +6,7 @@ import { HOUR, scene } from './scene.ts'
 const timesOf = (starts) => starts.map(({ id }) => id.replace(/^s@2030-|:00\.000Z$/g, ''))
 const ALONE = { nodes: ['a'], store: true, jobs: true }
 
-test('W9: a nightly schedule runs once a night in the week in which the clocks go back', async (t) => {
+test('W9: a nightly cron job runs once a night in the week in which daylight saving time ends', async (t) => {
   const { jobs, starts, work, jumpTo } = await scene(t, ALONE)
   const startMs = Date.parse('2030-10-24T00:00Z') - Date.parse('2030-01-01T00:00Z')
   await jumpTo(startMs)
@@ -20,7 +20,7 @@ test('W9: a nightly schedule runs once a night in the week in which the clocks g
   )
 })
 
-test('W9: missed times become one run, and a long run does not overlap with the next', async (t) => {
+test('W9: the missed times of a cron job coalesce into one run, and a long run does not overlap the next', async (t) => {
   const { sim, jobs, starts, work, jumpTo } = await scene(t, ALONE)
   work('a')
   await jobs.add('v', { ms: 5000 }, { id: 's', cron: '0 * * * *' })
@@ -32,7 +32,7 @@ test('W9: missed times become one run, and a long run does not overlap with the 
   t.like(await jobs.get('v', 's'), { state: 'waiting', at: new Date('2030-01-01T10:00Z') })
 })
 
-test('W9: a run that fails for good is kept as ID@TIME, and the schedule goes on', async (t) => {
+test('W9: a cron run without attempts left is kept as the failed job ID@TIME, and the schedule continues', async (t) => {
   const { sim, jobs, starts, failures, work, jumpTo, keys } = await scene(t, ALONE)
   work('a')
   await jobs.add('v', { errors: 9 }, { id: 's', cron: '0 * * * *', attempts: 2, backoff: 100 })
@@ -55,7 +55,7 @@ test('W9: a run that fails for good is kept as ID@TIME, and the schedule goes on
   t.deepEqual(await keys(), [])
 })
 
-test('W9: a changed schedule replaces the old one, while it waits and while it runs', async (t) => {
+test('W9: adding a changed cron job replaces the old one, whether that is waiting or running', async (t) => {
   const { sim, jobs, starts, work, jumpTo, keys } = await scene(t, ALONE)
   const add = async (n, cron) => {
     t.true((await jobs.add('v', { n, ms: 5000 }, { id: 's', cron })).added)
@@ -83,7 +83,7 @@ test('W9: a changed schedule replaces the old one, while it waits and while it r
   )
 })
 
-test('W9: the pause of a failing schedule ends at its next time, but lasts its `backoff`', async (t) => {
+test("W9: a failing cron job's retry delay is capped at its next time, but is at least its backoff option", async (t) => {
   const { sim, jobs, starts, work } = await scene(t, ALONE)
   work('a')
   await jobs.add('v', { errors: 9 }, { id: 'often', cron: '*/2 * * * * *', backoff: 1000 })
@@ -94,7 +94,7 @@ test('W9: the pause of a failing schedule ends at its next time, but lasts its `
 })
 
 for (const [during, body] of Object.entries({ waits: {}, runs: { ms: 3000 }, 'backs off': { errors: 1 } }))
-  test(`W23: a schedule comes back when the clock is corrected while it ${during}`, async (t) => {
+  test(`W23: a cron job resumes when a wall clock that was a day ahead is corrected while the job ${during}`, async (t) => {
     const { sim, jobs, starts, work, jumpTo } = await scene(t, ALONE)
     work('a')
     await jobs.add('v', body, { id: 's', cron: '*/5 * * * * *' })
@@ -107,7 +107,7 @@ for (const [during, body] of Object.entries({ waits: {}, runs: { ms: 3000 }, 'ba
     t.true(sim.trace.some((line) => /The schedule "s" of "v" waits for 2030-01-02/.test(line)))
   })
 
-test("W23: a schedule that a producer's wrong clock has added comes back within a minute", async (t) => {
+test('W23: a cron job added by a producer whose clock is a day ahead runs within about a minute', async (t) => {
   const { sim, jobs, starts, work } = await scene(t, { nodes: ['x', 'a'], store: ['a'], jobs: ['a'] })
   work('a')
   await jobs.result('v', (await jobs.add('v', {})).id)
@@ -117,7 +117,7 @@ test("W23: a schedule that a producer's wrong clock has added comes back within 
   t.regex(starts[1].id, /^s@2030-01-01/)
 })
 
-test('W23: a runner whose clock is behind for a moment stores nothing, and runs nothing twice', async (t) => {
+test('W23: a runner whose clock briefly jumps back neither reschedules nor runs a cron job', async (t) => {
   const { jobs, starts, work, jumpTo } = await scene(t, ALONE)
   work('a')
   await jobs.add('v', {}, { id: 's', cron: '0 * * * *' })
@@ -127,7 +127,7 @@ test('W23: a runner whose clock is behind for a moment stores nothing, and runs 
   t.deepEqual(starts, [])
 })
 
-test('W23: a corrected time does not inherit the attempts of the time that it replaces', async (t) => {
+test('W23: a cron run rescheduled after a clock correction starts again at attempt 1', async (t) => {
   const { sim, jobs, starts, work, jumpTo } = await scene(t, ALONE)
   work('a')
   await jumpTo(24 * HOUR, 0)

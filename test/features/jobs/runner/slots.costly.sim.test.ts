@@ -31,7 +31,7 @@ test('V19: jobs behind hung handlers stay due, use no attempt, and start when a 
   t.deepEqual(started, [1, 1, 1])
 })
 
-test('V19: a job starts although the offer of its slot is lost', async (t) => {
+test("V19: a job starts even if the worker's notification of a free slot is lost", async (t) => {
   const { sim, jobs, starts, work } = await scene(t, ONE_RUNNER)
   sim.node('w').handle('v', () => new Promise(() => {}), { concurrency: 1 })
   await jobs.add('v', {}, { attempts: 2, deadline: 500, backoff: 0 })
@@ -42,7 +42,7 @@ test('V19: a job starts although the offer of its slot is lost', async (t) => {
 })
 
 for (const callers of [['a'], ['x'], ['a', 'x']])
-  test(`V19: jobs and the calls of ${callers} share one slot, also on a slow store`, async (t) => {
+  test(`V19: neither jobs nor the calls from nodes ${callers} starve on one worker slot, even with a slow store`, async (t) => {
     let sim: Simulation
     const pause = () => sim?.sleep(COMMIT_MS, 'store')
     const slow = (engine) => ({
@@ -66,7 +66,7 @@ for (const callers of [['a'], ['x'], ['a', 'x']])
     t.deepEqual(all.failures, [])
   })
 
-test('W4: after a stall of any length, at most twice `perSecond` jobs start in a second', async (t) => {
+test('W4: after a worker stall of any length, at most twice the perSecond limit of jobs start in a second', async (t) => {
   const { sim, jobs, starts, work, addMany } = await scene(t, ONE_RUNNER)
   work('w')
   await jobs.limit('v', { perSecond: 5 })
@@ -90,7 +90,7 @@ const schemaOf = (isValid) => ({
   },
 })
 
-test('W24: a body that one schema refuses goes to another worker, and fails when all refuse it', async (t) => {
+test("W24: a job that one worker's schema rejects goes to another worker, and fails when all reject it", async (t) => {
   const { sim, jobs, starts, failures, work, addMany } = await scene(t, ONE_RUNNER)
   work('w', { concurrency: 4, body: schemaOf(({ kind }) => kind === 'old') })
   work('x', { concurrency: 1, body: schemaOf(({ kind }) => kind !== 'bad') })
@@ -104,7 +104,7 @@ test('W24: a body that one schema refuses goes to another worker, and fails when
   t.like(failures, [{ id: 'bad', attempt: 1 }])
 })
 
-test('W24: a refused body waits for a worker that cannot be asked', async (t) => {
+test("W24: a job that one worker's schema rejects waits for a stalled worker instead of failing", async (t) => {
   const { sim, jobs, starts, work } = await scene(t, ONE_RUNNER)
   work('w', { body: schemaOf(() => false) })
   work('x')
@@ -115,7 +115,7 @@ test('W24: a refused body waits for a worker that cannot be asked', async (t) =>
   t.like(starts, [{ name: 'x', attempt: 1 }])
 })
 
-test('W24: a refused body holds up no other job while the worker that takes it is full', async (t) => {
+test("W24: jobs that one worker's schema rejects block no other job while the accepting worker is full", async (t) => {
   const { sim, jobs, starts, work, addMany } = await scene(t, ONE_RUNNER)
   work('w', { concurrency: 1, body: schemaOf(({ kind }) => kind === 'old') })
   work('x', { concurrency: 1 })
@@ -125,7 +125,7 @@ test('W24: a refused body holds up no other job while the worker that takes it i
   t.is(starts.length, 2)
 })
 
-test('V19: a worker that is avoided still starts a job every 5 s while the other one is full', async (t) => {
+test('V19: a worker with an open circuit breaker still gets a job every 5 s while the other worker is full', async (t) => {
   const { sim, starts, work, addMany } = await scene(t, ONE_RUNNER)
   work('x', { concurrency: 1 })
   await addMany(1, { ms: 60_000 })

@@ -11,7 +11,7 @@ import { HOUR, scene } from './scene.ts'
 const EXPORT = 'test/features/jobs/runner/format-1.jsonl'
 const VERB = 'mail/v1'
 
-test('the jobs of an export of format 1 go on after its import', async (t) => {
+test('jobs in every state resume after store.import() of an export in format 1', async (t) => {
   const { sim, jobs, starts, work, jumpTo } = await scene(t)
   work('w', {}, VERB)
   await sim.settle(sim.node('x').store.import([readFileSync(EXPORT)]))
@@ -36,7 +36,7 @@ test('the jobs of an export of format 1 go on after its import', async (t) => {
 })
 
 for (const [where, options] of Object.entries({ 'apart from': {}, beside: { jobs: ['store'] } }))
-  test(`W1: a runner ${where} the store rests during an import, whose bells come first`, async (t) => {
+  test(`W1: a runner ${where} the store pauses during store.import(), and then runs all imported jobs`, async (t) => {
     const source = await scene(t, { nodes: ['store'], jobs: false })
     await source.addMany(150, {})
     const lines = []
@@ -52,7 +52,7 @@ for (const [where, options] of Object.entries({ 'apart from': {}, beside: { jobs
     t.is(starts.length, 150)
   })
 
-test('W1: the jobs of an import run also when the runner has not seen its warning', async (t) => {
+test('W1: imported jobs run even if a partition hid the import from the runner', async (t) => {
   const source = await scene(t, { nodes: ['store'], jobs: false })
   await source.jobs.add('v', 1, { id: 'due' })
   await source.jobs.add('v', 2, { id: 'later', delay: HOUR })
@@ -76,7 +76,7 @@ test('W1: the jobs of an import run also when the runner has not seen its warnin
   )
 })
 
-test('W20: an import with merge replaces the jobs that have moved on since the export', async (t) => {
+test('W20: store.import() with merge replaces the jobs whose state has changed since the export', async (t) => {
   const { sim, jobs, keys } = await scene(t)
   const { store } = sim.node('x')
   await jobs.add('v', 0, { id: 'failed', attempts: 1 })
@@ -104,7 +104,7 @@ test('W20: an import with merge replaces the jobs that have moved on since the e
   t.true(await jobs.retry('v', 'done'))
 })
 
-test('W1: after a restore, the runner starts the jobs of the backup again', async (t) => {
+test("W1: after the store is restored from a backup, the runner starts the backup's jobs again", async (t) => {
   const disk = new Restorable()
   const wrapStore = () => disk.source
   const { sim, jobs, starts, work, addMany } = await scene(t, { wrapStore })
@@ -119,7 +119,7 @@ test('W1: after a restore, the runner starts the jobs of the backup again', asyn
   t.like((await jobs.status()).verbs, [{ done: 5, running: 0, due: 0 }])
 })
 
-test('W1: a damaged value holds up only its verb, and only until it is deleted', async (t) => {
+test('W1: a damaged job record blocks only the jobs of its verb, and only until it is deleted', async (t) => {
   const key = 'zmqnet/jobs/now/v/000000000000001/bad/'
   const flipped = (entry) => (entry.key.endsWith(key) ? { ...entry, value: Buffer.alloc(9) } : entry)
   const wrapStore = (source) => ({
@@ -143,7 +143,7 @@ test('W1: a damaged value holds up only its verb, and only until it is deleted',
   await jobs.result('v', 'j', { deadline: 2000 })
 })
 
-test('W6: neither a store that is down nor a blocked worker holds up the stop of the runner', async (t) => {
+test('W6: neither a store outage nor a stalled worker blocks the shutdown of the runner', async (t) => {
   const { sim, jobs, starts, work, runner, addMany } = await scene(t)
   work('w', { concurrency: 1 })
   work('x', { concurrency: 1 })
@@ -162,7 +162,7 @@ test('W6: neither a store that is down nor a blocked worker holds up the stop of
   t.is(starts.length, 2)
 })
 
-test('W13: a closing worker stays for a reply that its runner could not commit', async (t) => {
+test("W13: a closing worker waits to deliver a job's outcome that its crashed runner could not commit", async (t) => {
   const { sim, jobs, starts, work, runner } = await scene(t)
   work('w')
   await jobs.add('v', { ms: 1000 }, { id: 'j', attempts: 1 })
@@ -179,7 +179,7 @@ test('W13: a closing worker stays for a reply that its runner could not commit',
 })
 
 for (const [order, names] of Object.entries({ after: ['a', 'w'], before: ['w', 'a'] }))
-  test(`W13: committed outcomes do not slow a worker that closes ${order} its runner`, async (t) => {
+  test(`W13: committed job outcomes do not delay a worker that closes ${order} its runner`, async (t) => {
     const { sim, jobs, work } = await scene(t, { jobs: ['a'] })
     work('w')
     await jobs.result('v', (await jobs.add('v', {})).id)
@@ -189,7 +189,7 @@ for (const [order, names] of Object.entries({ after: ['a', 'w'], before: ['w', '
   })
 
 for (const hasJobs of [false, true])
-  test(`W1: a failed import ${hasJobs ? 'with' : 'without'} jobs holds up ${hasJobs ? 'all' : 'no'} jobs`, async (t) => {
+  test(`W1: a failed import ${hasJobs ? 'with' : 'without'} job records blocks ${hasJobs ? 'all' : 'no'} jobs`, async (t) => {
     const { sim, jobs, starts, work, addMany } = await scene(t)
     const { store } = sim.node('x')
     await sim.settle(Promise.all(Array.from({ length: 250 }, (_, index) => store.put(`a/${index}`, 1))))
