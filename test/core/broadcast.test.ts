@@ -7,7 +7,7 @@ import { NO_BODY } from '../support/samples.ts'
 
 const NAMES = ['a', 'b', 'c', 'd', 'e']
 
-test('the table of rules: after how many acks a broadcast is over, and whether its rule is met then', (t) => {
+test('BroadcastCollector ends after the acks that its stop rule requires: all, majority or a count', (t) => {
   const table: [StopRule, (readonly [number, boolean])[]][] = [
     ['all', [0, 1, 2, 3, 4, 5].map((count) => [count, true])],
     ['majority', [0, 1, 1, 2, 2, 3].map((count) => [count, true])],
@@ -24,7 +24,7 @@ test('the table of rules: after how many acks a broadcast is over, and whether i
   }
 })
 
-test('when the rule is met early, the others are not awaited, and what they report later does not count', (t) => {
+test('BroadcastCollector lists the remaining peers as not-awaited once a majority has acked', (t) => {
   const broadcast = new BroadcastCollector(100, ['bravo', 'charlie', 'delta'], 'majority')
   t.false(broadcast.ack(103, 'delta', NO_BODY))
   t.true(broadcast.ack(107, 'bravo', NO_BODY))
@@ -40,7 +40,7 @@ test('when the rule is met early, the others are not awaited, and what they repo
   t.like(broadcast.missing, [{ peer: 'charlie', reason: 'not-awaited' }])
 })
 
-test('whatever happens, it ends once, and acked and missing are exactly the expected peers', (t) => {
+test('BroadcastCollector ends once and lists each expected peer once, for any order of acks and misses', (t) => {
   const move = fc.record({ peer: fc.constantFrom(...NAMES, 'zulu'), isAck: fc.boolean() })
   fc.assert(
     fc.property(fc.array(move), fc.constantFrom('all' as const, 'majority' as const, 3), (moves, rule) => {

@@ -31,7 +31,7 @@ function answers({ sent }: Member): string[] {
   })
 }
 
-test('O5: of one sender, 16,384 one-way messages are handled at a time, and the next is refused', (t) => {
+test('O5: a one-way message is rejected as overloaded while 16,384 of its sender are being handled', (t) => {
   const { mesh, bravo } = served(2)
   mesh.forge('c0', 'bravo', ...Array.from({ length: 16_385 }, (_, index) => send(index + 1)))
   const arrivals = bravo.take('call')
@@ -46,7 +46,7 @@ test('O5: of one sender, 16,384 one-way messages are handled at a time, and the 
   t.is(bravo.core.inbound.runningCount, 16_385)
 })
 
-test('K3: an offer of a body above the limit is refused as too large, before a byte of it is taken', (t) => {
+test('K3: an OFFER of a body above the size limit is rejected as too-large, and opens no transfer', (t) => {
   const { mesh, bravo } = served(1)
   const offer = { kind: 'offer', transfer: 1, totalBytes: LIMIT + 1, isRepeat: false } as const
   mesh.forge('c0', 'bravo', { ...offer, head: request(1) })
@@ -54,7 +54,7 @@ test('K3: an offer of a body above the limit is refused as too large, before a b
   t.deepEqual([bravo.take('call'), bravo.core.transfers.count], [[], 0])
 })
 
-test('K2: two bodies under one number, and credit for what was not sent, are violations', (t) => {
+test('K2: a reused transfer number and a CREDIT for unsent bytes are protocol violations', (t) => {
   const { mesh, bravo } = served(1)
   const offer = { kind: 'offer', transfer: 1, isRepeat: false } as const
   mesh.forge('c0', 'bravo', { ...offer, totalBytes: 2_000_000, head: request(1) })
@@ -70,7 +70,7 @@ test('K2: two bodies under one number, and credit for what was not sent, are vio
   t.like(bravo.take('violation'), [{ text: 'It confirmed bytes that were not sent' }])
 })
 
-test('the replies kept for all callers have a bound, and callers that left give theirs up first', (t) => {
+test('a node whose reply cache is full evicts the replies of disconnected callers first', (t) => {
   const { mesh, bravo, names } = served(70)
   const body = bodyOf(500_000)
   const ask = (name: string): void => {

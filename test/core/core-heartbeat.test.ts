@@ -27,11 +27,11 @@ function asking({ mesh, alpha }: Pair, heartbeats: number): number[] {
   return wanted
 }
 
-test('L2: a link on which nothing is awaited asks with the first heartbeat and every eighth', (t) => {
+test('L2: without pending calls, only the first heartbeat and every eighth request a reply', (t) => {
   t.deepEqual(asking(startPair(), 24), [1, 9, 17])
 })
 
-test('L2: between idle members, only every eighth heartbeat wants a reply', (t) => {
+test('L2: between idle members, only every eighth heartbeat requests a reply', (t) => {
   const { mesh, alpha } = startPair()
   mesh.pass(5000)
   alpha.sent.length = 0
@@ -42,7 +42,7 @@ test('L2: between idle members, only every eighth heartbeat wants a reply', (t) 
   t.deepEqual([...new Set(asked)], [1])
 })
 
-test('L2: a link on which an answer is awaited asks with each heartbeat, and no more once it came', (t) => {
+test('L2: every heartbeat requests a reply while a call is pending, and every eighth afterwards', (t) => {
   const all = startPair()
   const { mesh, alpha, bravo } = all
   const deadlineAt = mesh.now + 60_000
@@ -61,7 +61,7 @@ test('L2: a link on which an answer is awaited asks with each heartbeat, and no 
   t.deepEqual(asking(all, 16), [9, 17])
 })
 
-test('L2: a link on which an ACK is awaited asks with each heartbeat, and no more once nobody waits', (t) => {
+test('L2: every heartbeat requests a reply while a send awaits its ACK, until the send is canceled', (t) => {
   const all = startPair()
   const { mesh, alpha } = all
   mesh.isLost = (from, _to, { kind }) => from === 'bravo' && kind === 'ack'

@@ -66,7 +66,7 @@ function states(member: Member, peer: string): string[] {
     .map(({ state }) => state)
 }
 
-test('L1: nodes that have nothing to say stay alive to each other for an hour, without a flap', (t) => {
+test('L1: idle nodes see each other as alive for an hour, with no state change or closed link', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
   mesh.pass(3_600_000)
   for (const member of [alpha, bravo, charlie]) {
@@ -76,7 +76,7 @@ test('L1: nodes that have nothing to say stay alive to each other for an hour, w
   }
 })
 
-test('L2: a peer that is met on one link only stays alive and is never busy', (t) => {
+test('L2: a peer that is connected in only one direction stays alive and is never reported busy', (t) => {
   const { mesh, alpha } = trio()
   mesh.cut('bravo', 'alpha')
   mesh.pass(3_600_000)
@@ -84,7 +84,7 @@ test('L2: a peer that is met on one link only stays alive and is never busy', (t
   t.deepEqual(alpha.take('peer-busy'), [])
 })
 
-test('L2: a peer that is met on one link only, and answers after 100 ms, is never busy', (t) => {
+test('L2: a peer connected in only one direction, with 100 ms of latency, is never reported busy', (t) => {
   const { mesh, alpha } = trio()
   mesh.cut('bravo', 'alpha')
   mesh.isLost = (from, to) => from === 'bravo' && to === 'alpha'
@@ -106,7 +106,7 @@ test('L2: a peer that is met on one link only, and answers after 100 ms, is neve
   t.deepEqual(alpha.take('peer-busy'), [])
 })
 
-test('L2: a peer that hears this node only on its own link is not dead when our probe fails', (t) => {
+test('L2: a failed probe does not mark a peer dead that receives from this node on its own link', (t) => {
   const { mesh, alpha, bravo } = trio()
   mesh.isLost = (from, to) => from === 'bravo' && to === 'alpha'
   const hasReported = (): boolean =>
@@ -122,7 +122,7 @@ test('L2: a peer that hears this node only on its own link is not dead when our 
   t.deepEqual(states(bravo, 'alpha'), [])
 })
 
-test('L7: a node that is killed is dead to the others in the moment that its address refuses', (t) => {
+test('L7: a killed node is marked dead as soon as its address refuses connections', (t) => {
   const { mesh, alpha, charlie } = trio()
   mesh.pass(100)
   mesh.kill('bravo')
@@ -132,7 +132,7 @@ test('L7: a node that is killed is dead to the others in the moment that its add
 })
 
 for (const reason of ['wrong-node', 'itself', 'network', 'version', 'closing'] as const) {
-  test(`L4: the refusal "${reason}" at the address of a peer does not make that peer alive`, (t) => {
+  test(`L4: a handshake refused with "${reason}" at a peer's address does not keep that peer alive`, (t) => {
     const { mesh, alpha, bravo } = trio()
     mesh.cut('bravo', 'alpha')
     mesh.cut('alpha', 'bravo')
@@ -159,7 +159,7 @@ for (const reason of ['wrong-node', 'itself', 'network', 'version', 'closing'] a
   })
 }
 
-test('L8: a node that comes back is alive again, as another run', (t) => {
+test('L8: a dead node that restarts becomes alive again and causes one peer-restarted event', (t) => {
   const { mesh, alpha } = trio()
   mesh.pass(100)
   mesh.kill('bravo')
@@ -170,7 +170,7 @@ test('L8: a node that comes back is alive again, as another run', (t) => {
   t.is(alpha.take('peer-restarted').length, 1)
 })
 
-test('L12: a node whose address cannot be reached is dialed at once when it says Hello', (t) => {
+test('L12: an unreachable peer is redialed immediately when its HELLO arrives', (t) => {
   const { mesh, alpha } = trio()
   mesh.kill('bravo')
   mesh.start('bravo', others('bravo'))
@@ -180,7 +180,7 @@ test('L12: a node whose address cannot be reached is dialed at once when it says
   t.like(mesh.resets.at(-1), { kind: 'reset-link', why: 'peer-is-back' })
 })
 
-test('L4: a node that falls silent on links that stand is busy, not dead, and heals', (t) => {
+test('L4: a silent peer with open links is marked busy, not dead, and recovers when traffic resumes', (t) => {
   const { mesh, alpha } = trio()
   mesh.isLost = (from) => from === 'bravo'
   mesh.pass(20_000)
@@ -197,7 +197,7 @@ test('L4: a node that falls silent on links that stand is busy, not dead, and he
   )
 })
 
-test('L9: a goodbye is heard once, and an old Hello does not take it back', (t) => {
+test('L9: GOODBYE marks a peer as left once, and a HELLO of the same incarnation does not undo it', (t) => {
   const { mesh, alpha, bravo } = trio()
   bravo.core.drain()
   mesh.settle()
@@ -212,7 +212,7 @@ test('L9: a goodbye is heard once, and an old Hello does not take it back', (t) 
   t.deepEqual(states(alpha, 'bravo'), ['alive'])
 })
 
-test('L10: a node whose own loop stalls does not suspect the others for it', (t) => {
+test('L10: a stall of the local event loop does not make peers suspect', (t) => {
   const { mesh, alpha } = trio()
   mesh.cut('alpha', 'bravo')
   mesh.cut('bravo', 'alpha')
@@ -224,7 +224,7 @@ test('L10: a node whose own loop stalls does not suspect the others for it', (t)
   t.deepEqual(states(alpha, 'bravo'), ['suspect', 'dead'])
 })
 
-test('L10: after a stall, the end of a link that is read before anything else kills nobody', (t) => {
+test('L10: a link that closes right after a local event loop stall does not mark its peer dead', (t) => {
   const { mesh, alpha } = trio()
   mesh.pass(100)
   mesh.now += 5000
@@ -232,7 +232,7 @@ test('L10: after a stall, the end of a link that is read before anything else ki
   t.deepEqual(states(alpha, 'bravo'), [])
 })
 
-test('C1: a broadcast asks every other member, and is over when all have acked', (t) => {
+test('C1: a broadcast goes to every other member, and ends when all have acked', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
   const broadcast = askAll(mesh, alpha)
   t.deepEqual(bravo.events.filter((event) => event.kind === 'call').length, 1)
@@ -243,13 +243,13 @@ test('C1: a broadcast asks every other member, and is over when all have acked',
   t.is(alpha.take('broadcast-done').length, 1)
 })
 
-test('C1: the handler learns that it is one request of a broadcast', (t) => {
+test('C1: the request that a broadcast delivers to a handler has requestKind "broadcast"', (t) => {
   const { mesh, alpha, bravo } = trio()
   askAll(mesh, alpha)
   t.like(bravo.take('call')[0]?.call.message, { requestKind: 'broadcast' })
 })
 
-test('a dead peer costs nothing but its line', (t) => {
+test('a broadcast lists an already dead peer as missing without waiting for it', (t) => {
   const { mesh, alpha, charlie } = trio()
   mesh.pass(100)
   mesh.kill('bravo')
@@ -258,7 +258,7 @@ test('a dead peer costs nothing but its line', (t) => {
   t.deepEqual(result(broadcast), ['charlie acked', 'bravo dead'])
 })
 
-test('a peer that dies meanwhile is missing in that moment', (t) => {
+test('a broadcast lists a peer as dead as soon as it dies during the broadcast', (t) => {
   const { mesh, alpha, charlie } = trio()
   mesh.pass(100)
   const broadcast = askAll(mesh, alpha)
@@ -267,7 +267,7 @@ test('a peer that dies meanwhile is missing in that moment', (t) => {
   t.deepEqual(result(broadcast), ['charlie acked', 'bravo dead'])
 })
 
-test('a peer that restarts before anybody missed it is missing as dead', (t) => {
+test('a broadcast lists a peer as dead if it restarts before its failure is detected', (t) => {
   const { mesh, alpha, charlie } = trio()
   const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
@@ -278,7 +278,7 @@ test('a peer that restarts before anybody missed it is missing as dead', (t) => 
   t.deepEqual(result(broadcast), ['charlie acked', 'bravo dead'])
 })
 
-test('a peer that leaves meanwhile may still answer, until its connection ends', (t) => {
+test('a broadcast keeps waiting for a draining peer until its connection ends', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
   const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
@@ -289,7 +289,7 @@ test('a peer that leaves meanwhile may still answer, until its connection ends',
   t.deepEqual(result(broadcast), ['charlie acked', 'bravo dead'])
 })
 
-test('a peer that has left is missing at once when this node throws the link to it away', (t) => {
+test('a broadcast lists a draining peer as dead as soon as the link to it is reset', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
   const broadcast = askAll(mesh, alpha)
   answer(mesh, charlie)
@@ -300,7 +300,7 @@ test('a peer that has left is missing at once when this node throws the link to 
   t.deepEqual(result(broadcast), ['charlie acked', 'bravo dead'])
 })
 
-test('C1: a peer that has left is not expected', (t) => {
+test('C1: a broadcast does not expect a reply from a peer that has already left', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
   bravo.core.drain()
   mesh.settle()
@@ -310,7 +310,7 @@ test('C1: a peer that has left is not expected', (t) => {
   t.is(broadcast.expected, 1)
 })
 
-test('who does not answer in time, refuses, or cannot be reached is missing with its reason', (t) => {
+test('a broadcast gives the reason for each missing peer: timeout, refused or not-sent', (t) => {
   const { mesh, alpha, charlie } = trio()
   mesh.cut('alpha', 'bravo')
   mesh.cut('bravo', 'alpha')
@@ -327,7 +327,7 @@ test('who does not answer in time, refuses, or cannot be reached is missing with
   t.deepEqual(result(refused), ['charlie refused', 'bravo not-sent'])
 })
 
-test('a stop rule that is met early leaves the others to themselves', (t) => {
+test('a broadcast with until: 1 ends at the first ack and lists the other peers as not-awaited', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
   const broadcast = askAll(mesh, alpha, { until: 1 })
   answer(mesh, charlie)
@@ -338,7 +338,7 @@ test('a stop rule that is met early leaves the others to themselves', (t) => {
   t.is(alpha.core.pendingCount, 0)
 })
 
-test('two nodes that broadcast at the same time do not wait for each other', (t) => {
+test('simultaneous broadcasts of two nodes both complete, without a deadlock', (t) => {
   const { mesh, alpha, bravo, charlie } = trio()
   const first = askAll(mesh, alpha)
   const second = askAll(mesh, bravo)
@@ -347,7 +347,7 @@ test('two nodes that broadcast at the same time do not wait for each other', (t)
   t.true(first.isMet && second.isMet)
 })
 
-test('X1: who closes says goodbye on every link and session, and heartbeats no more', (t) => {
+test('X1: drain() sends GOODBYE on every connection and stops the heartbeats', (t) => {
   const { mesh, bravo } = trio()
   bravo.core.drain()
   const goodbyes = bravo.sent.filter(({ message }) => message.kind === 'goodbye')
@@ -356,7 +356,7 @@ test('X1: who closes says goodbye on every link and session, and heartbeats no m
   t.false(bravo.sent.some(({ message }) => message.kind === 'heartbeat'))
 })
 
-test('X1: on a link that opens while it closes, it says goodbye as well', (t) => {
+test('X1: a draining node also sends GOODBYE on a link that opens after drain()', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', ['bravo'])
   const bravo = mesh.start('bravo', ['alpha'])
@@ -366,7 +366,7 @@ test('X1: on a link that opens while it closes, it says goodbye as well', (t) =>
   t.is(alpha.peer('bravo').liveness.state, 'left')
 })
 
-test('X2: who closes takes no new work and no newcomers, and ends what it has', (t) => {
+test('X2: a draining node rejects new requests and handshakes, but finishes accepted calls', (t) => {
   const { mesh, alpha, bravo } = trio()
   const ask = (): void => {
     alpha.core.outbound.caller.start(
@@ -391,7 +391,7 @@ test('X2: who closes takes no new work and no newcomers, and ends what it has', 
   t.true(bravo.take('hello-refused').some(({ reason }) => reason === 'closing'))
 })
 
-test('at the end everything that waits settles, and what runs is aborted', (t) => {
+test('ProtocolCore.close settles all pending operations and aborts all running handlers', (t) => {
   const { mesh, alpha, bravo } = trio()
   const deadlineAt = mesh.now + 10_000
   bravo.core.outbound.caller.start(mesh.now, bravo.peer('alpha').operations, order({ deadlineAt }))
@@ -414,12 +414,12 @@ test('at the end everything that waits settles, and what runs is aborted', (t) =
   t.is(bravo.core.pendingCount, 0)
 })
 
-test('a core that dials nobody and met nobody has no deadline', (t) => {
+test('ProtocolCore schedules no timer if it has no seeds and no peers', (t) => {
   const mesh = new CoreMesh()
   t.is(mesh.start('alpha', []).core.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('a node that is refused shows who refuses it as alive, with the reason', (t) => {
+test('a peer that refuses the handshake is shown as alive, and its link has the refusal reason', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', ['bravo'])
   mesh.start('bravo', [])
@@ -437,7 +437,7 @@ test('a node that is refused shows who refuses it as alive, with the reason', (t
   t.is(alpha.peer('bravo').liveness.state, 'dead')
 })
 
-test('M8: above 64 members heartbeats become rarer, and peers judge a node by the tick that it reports', (t) => {
+test('M8: above 64 members a node sends fewer heartbeats, and peers adapt their timeout for it', (t) => {
   const mesh = new CoreMesh()
   const strangers = Array.from({ length: 127 }, (_, index) => `node-${index}`)
   const alpha = mesh.start('alpha', ['bravo', ...strangers])
@@ -450,7 +450,7 @@ test('M8: above 64 members heartbeats become rarer, and peers judge a node by th
   t.is(alpha.peer('bravo').liveness.times.deadMs, 1500)
 })
 
-test('M1, M4: whom a member invents in its lists is never a member, and is forgotten by all', (t) => {
+test('M1, M4: nonexistent nodes in a forged member list never become members, and expire', (t) => {
   const { mesh, alpha, charlie } = trio()
   const cards = Array.from({ length: 200 }, (_, index) =>
     encodeMetadata(card(`ghost-${index}`, incarnation(index + 100))),
@@ -467,7 +467,7 @@ test('M1, M4: whom a member invents in its lists is never a member, and is forgo
   }
 })
 
-test('M7: a seed where nobody answers is reported once, and not at each dial', (t) => {
+test('M7: an unresponsive seed causes one seed-failed event, not one for each dial', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', [], { seeds: ['tcp://ghost:7000'] })
   mesh.pass(60_000)

@@ -14,7 +14,7 @@ function pair(): { readonly mesh: CoreMesh; readonly alpha: Member; readonly bra
   return { mesh, alpha, bravo }
 }
 
-test('S11: a second process of the same name is refused while the first lives', (t) => {
+test('S11: a second process with the same name is refused with name-taken while the first is alive', (t) => {
   const { mesh, alpha } = pair()
   const stranger = mesh.start('bravo-2', ['alpha'])
   mesh.isLost = (from) => from === 'bravo-2'
@@ -29,7 +29,7 @@ test('S11: a second process of the same name is refused while the first lives', 
   t.is(alpha.peer('bravo').liveness.incarnation, incarnation(2))
 })
 
-test('S11: our link does not open to a second process while the first one has a session', (t) => {
+test('S11: a link does not open to a second process of a name while the first still has a session', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', ['bravo'])
   mesh.start('bravo', ['alpha'])
@@ -45,7 +45,7 @@ test('S11: our link does not open to a second process while the first one has a 
   t.is(alpha.take('session-closed').length, 1)
 })
 
-test('S11: the name of a node whose loop is blocked stays its own while our link to it stands', (t) => {
+test('S11: a node with a blocked event loop keeps its name as long as the link to it is open', (t) => {
   const { mesh, alpha } = pair()
   mesh.start('bravo-2', ['alpha'])
   // Of bravo-2 only what is forged arrives, and bravo says nothing more.
@@ -65,7 +65,7 @@ test('S11: the name of a node whose loop is blocked stays its own while our link
   t.is(alpha.peer('bravo').liveness.incarnation, incarnation(99))
 })
 
-test('L16: a peer that cannot be dialed is asked on its session, and heard', (t) => {
+test('L16: a peer that cannot be dialed stays alive through heartbeats on its inbound connection', (t) => {
   const { mesh, alpha } = pair()
   const at = mesh.now
   mesh.pass(100)
@@ -80,7 +80,7 @@ test('L16: a peer that cannot be dialed is asked on its session, and heard', (t)
   t.deepEqual(alpha.take('peer-state'), [])
 })
 
-test('L20: what is asked on a session says whether nothing was heard, and the one who asks is asked about there', (t) => {
+test('L20: a peer whose link times out after a long silence reports it, and is probed by the other node', (t) => {
   const { mesh, bravo } = pair()
   mesh.pass(1000)
   bravo.take('probe-peer')

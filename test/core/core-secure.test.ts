@@ -17,7 +17,7 @@ function pair() {
   return { authority, mesh, alpha, bravo }
 }
 
-test('M2, M3: a revocation that only one member knows reaches the others with the next list', (t) => {
+test('M2, M3: a revocation known to one member spreads to another through the member list sync', (t) => {
   const { authority, mesh, alpha, bravo } = pair()
   t.is(alpha.core.mesh?.membership.hash, bravo.core.mesh?.membership.hash)
   t.true(alpha.core.learn(mesh.now, [authority.revoke('charlie')]))
@@ -28,7 +28,7 @@ test('M2, M3: a revocation that only one member knows reaches the others with th
   t.is(alpha.core.mesh?.membership.hash, bravo.core.mesh?.membership.hash)
 })
 
-test('J6: a member that is revoked loses both its links at once', (t) => {
+test('J6: revoking a member immediately closes both its inbound and its outbound connection', (t) => {
   const { authority, mesh, alpha } = pair()
   t.is(alpha.peer('bravo').link.state, 'open')
   alpha.core.learn(mesh.now, [authority.revoke('bravo')])

@@ -31,7 +31,7 @@ function chunksOf(member: Member): number {
   return member.sent.filter(({ message }) => message.kind === 'chunk').length
 }
 
-test('K3: a retry of a large request that runs does not send its body again', (t) => {
+test('K3: a retry of a large request does not resend the body while its handler is running', (t) => {
   const scene = startPair()
   ask(scene)
   const call = onlyCall(scene.bravo)
@@ -47,7 +47,7 @@ test('K3: a retry of a large request that runs does not send its body again', (t
   t.is(scene.alpha.core.transfers.count + scene.bravo.core.transfers.count, 0)
 })
 
-test('K7: a large answer is not kept once its caller has all of it', (t) => {
+test('K7: a large reply is removed from the reply cache once the caller has received all of it', (t) => {
   const scene = startPair()
   ask(scene)
   const call = onlyCall(scene.bravo)
@@ -60,7 +60,7 @@ test('K7: a large answer is not kept once its caller has all of it', (t) => {
   t.true(scene.alpha.take('progress').some(({ direction }) => direction === 'in'))
 })
 
-test('K17: a large answer that its connection took along is sent again on the next', (t) => {
+test('K17: a large reply that is lost with its connection is resent after the reconnect', (t) => {
   const scene = startPair()
   ask(scene)
   const call = onlyCall(scene.bravo)
@@ -74,7 +74,7 @@ test('K17: a large answer that its connection took along is sent again on the ne
   t.deepEqual(scene.bravo.take('call'), [], 'and nothing ran again')
 })
 
-test('K3: a large request that would be refused is refused before its body is taken', (t) => {
+test('K3: a large request to an unknown verb or a draining node is rejected, and leaves no transfer', (t) => {
   const scene = startPair()
   ask(scene, { verb: 'nobody' })
   t.like(scene.alpha.take('failed'), [{ failure: { kind: 'rejected', reject: { reason: 'unknown-verb' } } }])
@@ -84,7 +84,7 @@ test('K3: a large request that would be refused is refused before its body is ta
   t.is(scene.alpha.core.transfers.count + scene.bravo.core.transfers.count, 0)
 })
 
-test('a large request whose body did not leave in full was not sent', (t) => {
+test('a large request times out as not-sent if its body was only partly sent', (t) => {
   const scene = startPair()
   scene.mesh.isLost = (_from, to) => to === 'alpha'
   ask(scene, { retries: 0 })
@@ -92,7 +92,7 @@ test('a large request whose body did not leave in full was not sent', (t) => {
   t.like(scene.alpha.take('failed'), [{ failure: { kind: 'not-sent' } }])
 })
 
-test('K3: offers that go the wrong way are violations and are declined', (t) => {
+test('K3: an OFFER in the wrong direction of a connection is a protocol violation and opens no transfer', (t) => {
   const { mesh, alpha, bravo } = startPair()
   const body = { type: 'raw', bytes: new Uint8Array(0) } as const
   const offer = { kind: 'offer', transfer: 1, totalBytes: 2_000_000, isRepeat: false } as const

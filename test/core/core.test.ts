@@ -39,7 +39,7 @@ function post({ mesh, alpha }: Pair, verb = 'note'): void {
   mesh.settle()
 }
 
-test('S1: two nodes that meet open their links and see each other alive', (t) => {
+test('S1: after the handshake, both nodes have an open link and see each other as alive', (t) => {
   const { alpha, bravo } = startPair()
   t.is(alpha.peer('bravo').link.state, 'open')
   t.is(bravo.peer('alpha').link.state, 'open')
@@ -47,7 +47,7 @@ test('S1: two nodes that meet open their links and see each other alive', (t) =>
   t.is(bravo.peer('alpha').liveness.state, 'alive')
 })
 
-test('R3: a request goes there and its reply comes back', (t) => {
+test('R3: a request reaches its handler, and the reply completes it with nothing left pending', (t) => {
   const scene = startPair()
   ask(scene)
   t.deepEqual(finishAll(scene.mesh, scene.bravo), [1])
@@ -56,7 +56,7 @@ test('R3: a request goes there and its reply comes back', (t) => {
   t.is(scene.bravo.core.pendingCount, 0)
 })
 
-test('R5: a reply that was lost comes by a retry, and the handler runs once', (t) => {
+test('R5: a lost reply is recovered by a retry, and the handler runs only once', (t) => {
   const scene = startPair()
   scene.mesh.isLost = (_from, _to, message) => message.kind === 'reply'
   ask(scene)
@@ -67,7 +67,7 @@ test('R5: a reply that was lost comes by a retry, and the handler runs once', (t
   t.deepEqual(scene.bravo.take('call'), [])
 })
 
-test('R8: what ends while the caller is cut off is sent when it is back, without being asked', (t) => {
+test('R8: a reply produced while the caller is disconnected arrives after the reconnect', (t) => {
   const scene = startPair()
   ask(scene)
   scene.mesh.cut('alpha', 'bravo')
@@ -80,7 +80,7 @@ test('R8: what ends while the caller is cut off is sent when it is back, without
   t.deepEqual(scene.bravo.take('call'), [], 'and does not run again')
 })
 
-test('R16: a callee that restarts makes the outcome unknown at once', (t) => {
+test('R16: a pending request fails with "restarted" as soon as the restarted callee connects', (t) => {
   const scene = startPair()
   ask(scene)
   scene.mesh.kill('bravo')
@@ -90,7 +90,7 @@ test('R16: a callee that restarts makes the outcome unknown at once', (t) => {
   t.deepEqual(failures(scene.alpha), ['restarted'])
 })
 
-test('R16: an idempotent request is asked of the new run', (t) => {
+test('R16: a pending idempotent request is resent to the callee after its restart', (t) => {
   const scene = startPair()
   ask(scene, { idempotent: true })
   scene.mesh.kill('bravo')
@@ -100,7 +100,7 @@ test('R16: an idempotent request is asked of the new run', (t) => {
   t.is(scene.alpha.take('done').length, 1)
 })
 
-test('a request to a node that starts later is answered during its retries', (t) => {
+test('a request to a node that starts 6 s later succeeds within its retries', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', ['bravo'])
   const scene = { mesh, alpha, bravo: alpha }
@@ -113,7 +113,7 @@ test('a request to a node that starts later is answered during its retries', (t)
   t.is(alpha.take('done').length, 1)
 })
 
-test('a link that swallows everything is dialed afresh, and the request answered', (t) => {
+test('a link that silently drops all messages is reconnected, and the pending request succeeds', (t) => {
   const scene = startPair()
   scene.mesh.pass(1000)
   scene.mesh.isLost = (from, to) => from === 'alpha' && to === 'bravo'
@@ -145,7 +145,7 @@ function pairWithUnansweredRequest(): Pair {
   return scene
 }
 
-test('L30: an attempt that times out during a local stall keeps the link', (t) => {
+test('L30: an attempt that times out during a local event loop stall does not reset the link', (t) => {
   const scene = pairWithUnansweredRequest()
   stall(scene)
   t.deepEqual(scene.mesh.resets, [])
@@ -157,7 +157,7 @@ test('L30: an attempt that times out during a local stall keeps the link', (t) =
 })
 
 for (const ms of [1000, 5000])
-  test(`L30: a node that stalls for ${ms} ms in every turn replaces a half-open link in three turns`, (t) => {
+  test(`L30: a node that stalls ${ms} ms in each event loop turn resets a half-open link within three turns`, (t) => {
     const scene = pairWithUnansweredRequest()
     for (let turn = 0; turn < 3; turn += 1) stall(scene, ms)
     t.deepEqual(
@@ -166,7 +166,7 @@ for (const ms of [1000, 5000])
     )
   })
 
-test('a link without an answer to Hello is dialed again, but not while an event loop is late', (t) => {
+test('a link whose HELLO gets no answer is reset, unless the local event loop is lagging', (t) => {
   for (const lateMs of [0, 600]) {
     const mesh = new CoreMesh()
     const alpha = mesh.start('alpha', ['bravo'])
@@ -180,7 +180,7 @@ test('a link without an answer to Hello is dialed again, but not while an event 
   }
 })
 
-test('short attempts leave the link to a busy peer alone, until it hangs', (t) => {
+test('short attempt timeouts do not reset the link to a busy peer until the peer is hung', (t) => {
   const scene = startPair()
   scene.mesh.pass(1000)
   scene.alpha.take('link-closed')
@@ -200,7 +200,7 @@ test('short attempts leave the link to a busy peer alone, until it hangs', (t) =
   t.is(scene.alpha.take('link-closed').length, 1)
 })
 
-test('many short timeouts on a slow handler leave the link alone', (t) => {
+test('many short attempt timeouts caused by a slow handler do not close the link', (t) => {
   const scene = startPair()
   scene.mesh.pass(100)
   scene.alpha.take('link-closed')
@@ -212,7 +212,7 @@ test('many short timeouts on a slow handler leave the link alone', (t) => {
   t.deepEqual(scene.alpha.take('link-closed'), [])
 })
 
-test('a reply to nothing and a reject of nothing are violations', (t) => {
+test('a REPLY or REJECT for a request that was never sent is a protocol violation', (t) => {
   const { mesh, alpha } = startPair()
   mesh.forgeAnswer('bravo', 'alpha', reply(77), reject(78), reject(79))
   t.deepEqual(
@@ -225,7 +225,7 @@ test('a reply to nothing and a reject of nothing are violations', (t) => {
   )
 })
 
-test('S13: a message before Hello is answered with one say-hello, and what came with it is dropped', (t) => {
+test('S13: messages that arrive before HELLO are dropped and answered with one say-hello', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', ['bravo'])
   mesh.start('bravo', ['alpha'])
@@ -237,7 +237,7 @@ test('S13: a message before Hello is answered with one say-hello, and what came 
   t.deepEqual(alpha.take('call'), [])
 })
 
-test('S17: say-hello without a session is answered with the name of the node, and opens none', (t) => {
+test('S17: say-hello before the handshake is answered with a CHALLENGE, and opens no session', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', ['bravo'])
   mesh.start('bravo', ['alpha'])
@@ -248,7 +248,7 @@ test('S17: say-hello without a session is answered with the name of the node, an
   t.deepEqual([alpha.take('violation'), alpha.take('session-opened')], [[], []])
 })
 
-test('S13: what comes in one message behind Hello is served', (t) => {
+test('S13: a request that follows HELLO in the same batch reaches its handler', (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', ['bravo'])
   mesh.start('bravo', ['alpha'])
@@ -258,7 +258,7 @@ test('S13: what comes in one message behind Hello is served', (t) => {
   t.is(alpha.take('call').length, 1)
 })
 
-test('S16: what does not belong on a link or a session is a violation and changes nothing', (t) => {
+test('S16: a message sent in the wrong direction of a connection is a protocol violation and is ignored', (t) => {
   const { mesh, alpha, bravo } = startPair()
   mesh.forgeAnswer('bravo', 'alpha', hello(), request(1), send(1), { kind: 'cancel', sequence: 1 })
   t.is(alpha.take('violation').length, 4)
@@ -274,7 +274,7 @@ test('S16: what does not belong on a link or a session is a violation and change
   t.deepEqual([alpha.take('call'), alpha.take('call'), bravo.take('session-closed')], [[], [], []])
 })
 
-test('S16: a node that gets its own Hello says that its connection leads to itself', (t) => {
+test('S16: a node that receives its own HELLO reports a connection from a port to itself', (t) => {
   const { mesh, alpha, bravo } = startPair()
   const own = bravo.peer('alpha').liveness.incarnation
   mesh.forgeAnswer('bravo', 'alpha', hello({ name: 'alpha', incarnation: own as Incarnation }))
@@ -285,7 +285,7 @@ test('S16: a node that gets its own Hello says that its connection leads to itse
   )
 })
 
-test('S6, S14: a session that was forgotten is made again, in the same window, and nothing is asked twice', (t) => {
+test('S6, S14: an expired session is reestablished, and the earlier request does not run again', (t) => {
   const scene = startPair()
   ask(scene)
   scene.mesh.isLost = (from, to) => from === 'alpha' && to === 'bravo'
@@ -299,7 +299,7 @@ test('S6, S14: a session that was forgotten is made again, in the same window, a
   t.deepEqual(finishAll(scene.mesh, scene.bravo), [2])
 })
 
-test('S9, S15: a Hello that is repeated counts as one session: who leaves then is forgotten in time', (t) => {
+test('S9, S15: a repeated HELLO counts as one session, so the dedupe window expires after a disconnect', (t) => {
   const { mesh, alpha, bravo } = startPair()
   const session = bravo.take('session-opened')[0]?.session
   if (session === undefined) throw new Error('no session')
@@ -322,7 +322,7 @@ test('S9, S15: a Hello that is repeated counts as one session: who leaves then i
   t.is(windowNow(), 3, 'nothing is left of the former memory')
 })
 
-test('S8: an incarnation that has said goodbye does not come back, and its request does not run again', (t) => {
+test('S8: an incarnation that sent GOODBYE is refused on reconnect, and its request does not run again', (t) => {
   const { mesh, alpha, bravo } = startPair()
   alpha.core.outbound.caller.start(
     mesh.now,
@@ -339,7 +339,7 @@ test('S8: an incarnation that has said goodbye does not come back, and its reque
   t.is(bravo.take('call').length, 1)
 })
 
-test('O4: a one-way message arrives and its receipt settles it', (t) => {
+test('O4: one-way messages arrive in order, and one ACK completes the whole batch', (t) => {
   const scene = startPair()
   scene.bravo.sent.length = 0
   for (let count = 0; count < 3; count += 1) {
@@ -360,7 +360,7 @@ test('O4: a one-way message arrives and its receipt settles it', (t) => {
   t.is(scene.alpha.take('done').length, 3)
 })
 
-test('O2: a receipt that was lost with its connection is made good on the next', (t) => {
+test('O2: a one-way message whose ACK was lost completes after a reconnect, without a second delivery', (t) => {
   const scene = startPair()
   scene.mesh.isLost = (_from, _to, message) => message.kind === 'ack'
   post(scene)
@@ -372,7 +372,7 @@ test('O2: a receipt that was lost with its connection is made good on the next',
   t.is(scene.bravo.take('call').length, 0)
 })
 
-test('a message that was lost alone is unknown, though later ones are delivered', (t) => {
+test('a lost one-way message fails with a timeout, although a later one is acknowledged', (t) => {
   const scene = startPair()
   scene.mesh.isLost = (_from, _to, message) => message.kind === 'send'
   post(scene)
@@ -389,7 +389,7 @@ test('a message that was lost alone is unknown, though later ones are delivered'
   )
 })
 
-test('O5: a message that nobody takes is rejected', (t) => {
+test('O5: a one-way message without a handler is rejected with unknown-verb', (t) => {
   const scene = startPair()
   post(scene, 'sing')
   t.deepEqual(
@@ -399,7 +399,7 @@ test('O5: a message that nobody takes is rejected', (t) => {
   t.deepEqual(scene.bravo.take('call'), [])
 })
 
-test('X2: a node that closes rejects one-way messages, and runs nothing for them', (t) => {
+test('X2: a draining node rejects a one-way message with "closing" and runs no handler', (t) => {
   const scene = startPair()
   scene.bravo.core.drain()
   post(scene)
@@ -410,7 +410,7 @@ test('X2: a node that closes rejects one-way messages, and runs nothing for them
   t.deepEqual(scene.bravo.take('call'), [])
 })
 
-test('R16: a receiver that restarts leaves what it may have had unknown at once', (t) => {
+test('R16: an unacknowledged one-way message fails with "restarted" when its receiver restarts', (t) => {
   const scene = startPair()
   scene.mesh.isLost = (_from, _to, message) => message.kind === 'ack'
   post(scene)
@@ -424,7 +424,7 @@ test('R16: a receiver that restarts leaves what it may have had unknown at once'
   )
 })
 
-test('S8: a client is served like a node, and is no member', (t) => {
+test("S8: a node serves a client's request without adding the client to its peers", (t) => {
   const mesh = new CoreMesh()
   const alpha = mesh.start('alpha', [])
   const client = mesh.start('client-1', ['alpha'], { role: 'client' })

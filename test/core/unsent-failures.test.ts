@@ -4,7 +4,7 @@ import test from 'ava'
 import { asUnsent } from '../../src/core/rpc/pending-request.ts'
 import { reject } from '../support/samples.ts'
 
-test('an operation of which a part never left was not sent, whatever ended it', (t) => {
+test('asUnsent marks timeout, restarted, aborted and closed failures as not sent, and keeps a rejection', (t) => {
   t.deepEqual(asUnsent({ kind: 'timeout' }), { kind: 'not-sent' })
   t.deepEqual(asUnsent({ kind: 'restarted' }), { kind: 'not-sent' })
   t.deepEqual(asUnsent({ kind: 'aborted', sent: true }), { kind: 'aborted', sent: false })

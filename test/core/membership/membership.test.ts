@@ -100,7 +100,7 @@ function hashWith(...cards: NodeMetadata[]): number {
   return scene.own.hash
 }
 
-test('M1: a node that greets is a member, and a node in a list is not', (t) => {
+test('M1: a node becomes a member through a handshake, not by appearing in a member list', (t) => {
   const scene = new Scene()
   scene.greet('bravo')
   scene.list('bravo', cardOf('charlie'))
@@ -112,7 +112,7 @@ test('M1: a node that greets is a member, and a node in a list is not', (t) => {
   t.deepEqual(scene.events, ['member-joined bravo', 'member-joined charlie'])
 })
 
-test('M1: a node in the peers file is a member from the start, and its owner dials it', (t) => {
+test('M1: a node in the peers file is a member from the start, and Membership does not dial it itself', (t) => {
   const listed = ['own', 'bravo'].map((name) => ({ name, addresses: [`${name}:1`] }))
   const scene = new Scene({ listed })
   scene.pass(MINUTE_MS)
@@ -125,7 +125,7 @@ test('M1: a node in the peers file is a member from the start, and its owner dia
   t.deepEqual(scene.events, ['member-changed bravo'])
 })
 
-test('M1: the peers file may change while the node runs', (t) => {
+test('M1: setListed applies changes of the peers file at runtime, and keeps running members', (t) => {
   const scene = new Scene({ listed: [{ name: 'bravo', addresses: ['bravo:1'] }] })
   scene.greet('charlie', 'delta')
   scene.own.setListed(
@@ -142,7 +142,7 @@ test('M1: the peers file may change while the node runs', (t) => {
   t.deepEqual(scene.members, ['charlie', 'delta'], 'charlie runs')
 })
 
-test('M6: a member whose line was deleted while it ran is forgotten at its death', (t) => {
+test('M6: a running member that was removed from the peers file is forgotten as soon as it dies', (t) => {
   const listed = ['bravo', 'charlie'].map((name) => ({ name, addresses: [`${name}:1`] }))
   const scene = new Scene({ listed })
   scene.greet('bravo', 'charlie', 'delta')
@@ -153,7 +153,7 @@ test('M6: a member whose line was deleted while it ran is forgotten at its death
   t.deepEqual(scene.members, ['charlie', 'delta'])
 })
 
-test('M2: the hash covers this node and the members that are alive or suspect', (t) => {
+test('M2: the membership hash covers this node and the members that are alive or suspect', (t) => {
   const scene = new Scene()
   scene.greet('bravo', 'charlie')
   const all = scene.own.hash
@@ -170,7 +170,7 @@ test('M2: the hash covers this node and the members that are alive or suspect', 
   t.not(scene.own.hash, hashWith(cardOf('charlie'), cardOf('bravo', { revision: 2 })))
 })
 
-test('M3: a changed card is sent to all members at once, and its revision rises', (t) => {
+test('M3: changed node metadata gets a higher revision and is sent to all members immediately', (t) => {
   const scene = new Scene()
   scene.greet('bravo', 'charlie')
   scene.own.change(0, { labels: { zone: 'b' }, announced: { verbs: ['resize'] } })
@@ -184,7 +184,7 @@ test('M3: a changed card is sent to all members at once, and its revision rises'
   t.deepEqual(decodeMetadata(first.message.card), { ...scene.own.self, pattern: undefined })
 })
 
-test('M3: a change that makes the card too large throws, and changes nothing', (t) => {
+test('M3: Membership.change throws and changes nothing if the node metadata would be too large', (t) => {
   const scene = new Scene()
   const { self, hash } = scene.own
   t.throws(() => scene.own.change(0, { labels: { text: 'x'.repeat(20_000) } }), {
@@ -194,7 +194,7 @@ test('M3: a change that makes the card too large throws, and changes nothing', (
   t.is(scene.own.hash, hash)
 })
 
-test('M3: only a newer card of the same incarnation replaces the card of a member', (t) => {
+test('M3: a metadata update is applied only if it has the same incarnation and a higher revision', (t) => {
   const scene = new Scene()
   const labels = { zone: 'b' }
   scene.own.greeted(0, cardOf('bravo', { revision: 5 }))
@@ -224,7 +224,7 @@ function heartbeats(scene: Scene, ms: number, hashes: Readonly<Record<string, nu
   }
 }
 
-test('M3: a peer whose hash has differed for 2 s is asked for its list, and not before', (t) => {
+test("M3: a peer's member list is requested only after its membership hash has differed for 2 s", (t) => {
   const scene = settled('bravo', 'charlie')
   heartbeats(scene, 2000, { bravo: 1, charlie: scene.own.hash })
   t.deepEqual(scene.asked(), [])
@@ -236,7 +236,7 @@ test('M3: a peer whose hash has differed for 2 s is asked for its list, and not 
   t.deepEqual(equal.asked(), [])
 })
 
-test('M3: there is one exchange at a time, and the peer that has waited longest is the first', (t) => {
+test('M3: member lists are requested one at a time, first from the peer whose hash has differed longest', (t) => {
   const scene = settled('bravo', 'charlie', 'delta')
   heartbeats(scene, 500, { charlie: 1 })
   heartbeats(scene, 2500, { delta: 1, charlie: 1, bravo: 1 })
@@ -251,7 +251,7 @@ test('M3: there is one exchange at a time, and the peer that has waited longest 
   t.deepEqual(scene.asked(), ['bravo'])
 })
 
-test('M3: the pause doubles up to a minute while lists bring nothing new, and ends with a change', (t) => {
+test('M3: member list requests back off up to a minute while they bring nothing new, until a hash changes', (t) => {
   const scene = settled('bravo')
   const askedAt: number[] = []
   const run = (ms: number, hash: number): void => {
@@ -274,7 +274,7 @@ test('M3: the pause doubles up to a minute while lists bring nothing new, and en
   t.true(askedAt.length > 0, 'the hash of the peer changed')
 })
 
-test('M3: a list has the own card and the cards of members that are alive now', (t) => {
+test('M3: a member list contains the metadata of its sender and of alive members only', (t) => {
   const scene = new Scene()
   scene.greet('asker', 'bravo', 'charlie', 'delta')
   scene.own.stateChanged(0, 'charlie', 'dead')
@@ -291,7 +291,7 @@ test('M3: a list has the own card and the cards of members that are alive now', 
   )
 })
 
-test('M3: a lost change of a card is repaired by its owner, which is asked next', (t) => {
+test('M3: a missed metadata update is fetched from the node that it describes, not taken secondhand', (t) => {
   const scene = settled('bravo', 'charlie', 'delta')
   const changed = cardOf('delta', { revision: 2, labels: { zone: 'b' } })
   const all = { bravo: 1, charlie: 1, delta: 1 }
@@ -305,7 +305,7 @@ test('M3: a lost change of a card is repaired by its owner, which is asked next'
   t.is(scene.own.members.get('delta')?.card?.revision, 2)
 })
 
-test('M3: a dead peer is not asked', (t) => {
+test('M3: no member list is requested from a dead peer', (t) => {
   const scene = settled('bravo', 'charlie')
   heartbeats(scene, 2500, { bravo: 1, charlie: 1 })
   t.deepEqual(scene.asked(), ['bravo'])
@@ -314,7 +314,7 @@ test('M3: a dead peer is not asked', (t) => {
   t.deepEqual(scene.asked(), [])
 })
 
-test('M3: in its first 3 s, a node asks for lists twice a second while others know more', (t) => {
+test('M3: a node that has just joined requests member lists twice a second, for its first 3 s', (t) => {
   const scene = new Scene({ seeds: ['bravo:1'] })
   scene.pass(MINUTE_MS)
   scene.greet('bravo')
@@ -327,7 +327,7 @@ test('M3: in its first 3 s, a node asks for lists twice a second while others kn
   t.deepEqual(scene.asked(), [])
 })
 
-test('M4: introduced nodes are dialed in random order, 8 at a time', (t) => {
+test('M4: nodes learned from a member list are dialed in random order, 8 at a time', (t) => {
   const scene = new Scene()
   scene.greet('bravo')
   const names = Array.from({ length: 100 }, (_, index) => `node-${index}`)
@@ -348,7 +348,7 @@ test('M4: introduced nodes are dialed in random order, 8 at a time', (t) => {
   t.is(scene.dials.length, 8 + 5 + 2)
 })
 
-test('M4: an introduced node is dialed after 1, 2, 4, 8 and each 10 s, with the reason for people', (t) => {
+test('M4: an unreachable introduced node is redialed with backoff from 1 to 10 s, and the error is recorded', (t) => {
   const scene = new Scene()
   scene.greet('bravo')
   scene.list('bravo', cardOf('charlie'))
@@ -363,7 +363,7 @@ test('M4: an introduced node is dialed after 1, 2, 4, 8 and each 10 s, with the 
   t.like(scene.own.introduced.get('charlie'), { by: 'bravo', problem: 'refused' })
 })
 
-test('M4: when the address of an introduced node leads to this node, users can see it', (t) => {
+test('M4: an introduced node whose address leads back to this node has that recorded as its problem', (t) => {
   const scene = new Scene()
   scene.greet('bravo')
   scene.list('bravo', cardOf('charlie'))
@@ -372,7 +372,7 @@ test('M4: when the address of an introduced node leads to this node, users can s
   t.is(scene.own.introduced.get('charlie')?.problem, 'leads to this node itself')
 })
 
-test('M4: an introduced node is dropped 2 minutes after the last list that named it', (t) => {
+test('M4: an unreachable introduced node is dropped 2 minutes after the last member list that named it', (t) => {
   const scene = new Scene()
   const refuseFor = (ms: number): void => {
     for (const end = scene.now + ms; scene.now < end; scene.pass(1000)) {
@@ -389,7 +389,7 @@ test('M4: an introduced node is dropped 2 minutes after the last list that named
   t.deepEqual(scene.introduced, [])
 })
 
-test('M4: a dial that is not needed any more is hung up, and its late answer changes nothing', (t) => {
+test('M4: a dial is canceled if its target connects first, and its late result is ignored', (t) => {
   const scene = new Scene()
   scene.greet('bravo')
   scene.list('bravo', cardOf('charlie'))
@@ -403,7 +403,7 @@ test('M4: a dial that is not needed any more is hung up, and its late answer cha
   t.deepEqual(scene.events, ['member-joined bravo', 'member-joined charlie'])
 })
 
-test('M4: a member in a list is dialed only as another incarnation at another address', (t) => {
+test('M4: a known member in a member list is dialed only if it has a new incarnation and a new address', (t) => {
   const scene = new Scene()
   scene.greet('bravo', 'charlie')
   const incarnation = 2 as Incarnation
@@ -417,7 +417,7 @@ test('M4: a member in a list is dialed only as another incarnation at another ad
   t.deepEqual(scene.members, ['bravo', 'charlie'])
 })
 
-test('M4: a node knows when it has met or tried everybody on the first list', (t) => {
+test('M4: discovery is complete once every node in the first member list was reached or tried', (t) => {
   const scene = new Scene()
   t.is(scene.own.discovery.state, 'complete', 'it has nobody to look for')
   scene.greet('bravo')
@@ -433,7 +433,7 @@ test('M4: a node knows when it has met or tried everybody on the first list', (t
   t.is(second.own.discovery.state, 'complete', 'bravo knows nobody else, and need not send a list')
 })
 
-test('discovery: a failed seed, a missing listed member and an open LAN search mean searching', (t) => {
+test('the discovery state is "searching" after a failed seed, a missing listed member or during a LAN search', (t) => {
   const seeded = new Scene({ seeds: ['seed:1'] })
   t.is(seeded.own.discovery.state, 'meeting')
   seeded.pass(0)
@@ -453,7 +453,7 @@ test('discovery: a failed seed, a missing listed member and an open LAN search m
   t.is(discovery.state, 'complete')
 })
 
-test('discovery: one seed makes a node ready, but it is complete only with the outcome of each', (t) => {
+test('discovery is ready after one seed answers, but complete only when every seed has answered or failed', (t) => {
   const scene = new Scene({ seeds: ['seed:1', 'silent:1'] })
   scene.pass(0)
   scene.own.greeted(0, cardOf('seed'), scene.dials[0])
@@ -474,7 +474,7 @@ function besideNewcomer(): Scene {
   return scene
 }
 
-test('M4: the hash and the list of another newcomer do not replace the list of a seed', (t) => {
+test("M4: discovery waits for the seed's member list, even if another new node has sent its own", (t) => {
   const scene = besideNewcomer()
   scene.pass(100)
   t.is(scene.own.discovery.state, 'meeting')
@@ -483,7 +483,7 @@ test('M4: the hash and the list of another newcomer do not replace the list of a
   t.is(scene.own.discovery.state, 'complete')
 })
 
-test('M4: a node awaits the list of a seed until its death, and for 3 s at most', (t) => {
+test("M4: discovery stops waiting for a seed's member list when the seed dies, or after 3 s", (t) => {
   for (const end of [(scene) => scene.own.stateChanged(0, 'seed', 'dead'), (scene) => scene.pass(3000)]) {
     const scene = besideNewcomer()
     t.is(scene.own.discovery.state, 'meeting')
@@ -492,7 +492,7 @@ test('M4: a node awaits the list of a seed until its death, and for 3 s at most'
   }
 })
 
-test('M6: a member that says goodbye leaves at once, unless it is in the peers file', (t) => {
+test('M6: a member that sends GOODBYE is removed immediately, unless it is in the peers file', (t) => {
   const scene = new Scene({ listed: [{ name: 'charlie', addresses: ['charlie:1'] }] })
   scene.greet('bravo', 'charlie')
   for (const name of ['bravo', 'charlie']) scene.own.stateChanged(0, name, 'left')
@@ -501,7 +501,7 @@ test('M6: a member that says goodbye leaves at once, unless it is in the peers f
   t.is(scene.events.at(-1), 'member-forgotten bravo')
 })
 
-test('M6: a dead member is forgotten 10 minutes after it was last heard or in a list', (t) => {
+test('M6: a dead member is forgotten 10 minutes after it was last heard from or named in a member list', (t) => {
   const scene = new Scene({ listed: [{ name: 'listed', addresses: ['listed:1'] }] })
   scene.greet('bravo', 'charlie', 'delta', 'listed')
   for (const name of ['charlie', 'delta', 'listed']) scene.own.stateChanged(scene.now, name, 'dead')
@@ -516,7 +516,7 @@ test('M6: a dead member is forgotten 10 minutes after it was last heard or in a 
   t.deepEqual(scene.members, ['listed', 'bravo', 'delta'])
 })
 
-test('M6: a user can remove a dead member at once, but none that runs or is in the peers file', (t) => {
+test('M6: forget() removes a dead member, but refuses one that is alive or in the peers file', (t) => {
   const scene = new Scene({ listed: [{ name: 'listed', addresses: ['listed:1'] }] })
   scene.greet('bravo', 'charlie')
   scene.own.stateChanged(0, 'charlie', 'dead')
@@ -539,7 +539,7 @@ function refusedDials(scene: Scene, ms: number): Record<string, number> {
   return counts
 }
 
-test('M7: a node that is alone dials all seeds at once, and then one each 0.5 to 1 s', (t) => {
+test('M7: a node without members dials all seeds at once, then one every 0.5 to 1 s in rotation', (t) => {
   const scene = new Scene({ seeds: ['10.0.0.1:1', '10.0.0.2:1', '10.0.0.3:1'] })
   scene.pass(0)
   t.is(scene.dials.length, 3)
@@ -551,7 +551,7 @@ test('M7: a node that is alone dials all seeds at once, and then one each 0.5 to
   t.is(scene.own.seeds[0]?.problem, 'refused')
 })
 
-test('M7: a node with members dials only where no live member is known, at its share of the rate', (t) => {
+test('M7: a node with members dials only seeds without a live member, at a rate divided by the mesh size', (t) => {
   const scene = new Scene({ seeds: ['10.0.0.1:1', '10.0.0.2:1', '10.0.0.3:1'] })
   scene.pass(0)
   const [first, second] = scene.dials.splice(0, 3) as [Contact, Contact]
@@ -569,14 +569,14 @@ for (const [where, members, isOnOneMachine] of [
   ['in a mesh of 50', 49, false],
   ['among the guessed ports of one machine', 2, true],
 ])
-  test(`M7: ${where}, a node dials a vacant seed each 15 to 30 s`, (t) => {
+  test(`M7: ${where}, a node dials a seed that refuses connections every 15 to 30 s`, (t) => {
     const scene = new Scene({ seeds: ['10.0.0.1:1'], isOnOneMachine })
     scene.greet(...Array.from({ length: members }, (_, index) => `member-${index}`))
     const count = refusedDials(scene, 10 * MINUTE_MS)['10.0.0.1:1']
     t.true(count >= 20 && count <= 41, `${count}`)
   })
 
-test('M7: beside a vacant seed, a host name and a former member keep their slow rate', (t) => {
+test('M7: frequent dials to a refusing seed do not speed up those to a host name or a former member', (t) => {
   const scene = new Scene({ seeds: ['workers:1', '10.0.0.1:1'], forgetMs: 0 })
   scene.greet('bravo', 'gone')
   scene.own.stateChanged(0, 'gone', 'dead')
@@ -604,7 +604,7 @@ test('M7: a node that loses its last live member dials a seed within a second', 
   t.deepEqual(scene.dialed(), ['10.0.0.1:1'])
 })
 
-test('M7: of a forgotten member, only addresses without a live member are dialed', (t) => {
+test("M7: a former member's addresses are redialed only if no live member uses them", (t) => {
   const scene = new Scene()
   scene.own.greeted(0, cardOf('bravo', { addresses: ['old:1', 'taken:1'] }))
   scene.own.stateChanged(0, 'bravo', 'left')
@@ -613,7 +613,7 @@ test('M7: of a forgotten member, only addresses without a live member are dialed
   t.deepEqual(scene.dialed(), ['old:1'])
 })
 
-test('M7: a host name is always dialed again, because it stands for several addresses', (t) => {
+test('M7: a seed given as a host name is still redialed after it answered, as it may have several addresses', (t) => {
   const scene = new Scene({ seeds: ['workers.default.svc:1'] })
   scene.pass(0)
   scene.own.greeted(0, cardOf('bravo'), scene.dials.pop() as Contact)
@@ -631,7 +631,7 @@ test('M7: a seed that leads to this node itself is not dialed again for 10 s', (
   t.is(scene.own.seeds[0]?.answeredBy, 'own')
 })
 
-test('D1: an address that is learned while the node runs is dialed at once, and then like a seed for 2 minutes', (t) => {
+test('D1: an address discovered on the LAN is dialed immediately, and kept as a seed for 2 minutes', (t) => {
   const scene = new Scene({ seeds: ['10.0.0.1:1'] })
   scene.pass(0)
   scene.own.unreachable(0, scene.dials.pop() as Contact, 'refused')
@@ -648,7 +648,7 @@ test('D1: an address that is learned while the node runs is dialed at once, and 
   )
 })
 
-test('D3: ten thousand learned addresses cause a bounded number of dials, and the right one is found', (t) => {
+test('D3: 10,000 discovered addresses cause a bounded number of dials, and a later one is still dialed', (t) => {
   for (const isAlone of [true, false]) {
     const scene = new Scene()
     if (!isAlone) scene.greet('bravo')
@@ -667,7 +667,7 @@ test('D3: ten thousand learned addresses cause a bounded number of dials, and th
   }
 })
 
-test('M7: the addresses of a forgotten member are dialed for a day, in turn with the seeds', (t) => {
+test("M7: a forgotten member's addresses are dialed for a day, alternating with the seeds", (t) => {
   const scene = new Scene({ seeds: ['10.0.0.1:1'], forgetMs: 0 })
   scene.pass(0)
   scene.own.greeted(0, cardOf('worker-7f3a', { pattern: 'worker-*' }))
@@ -704,7 +704,7 @@ function failedDials(scene: Scene, seconds: number, problem = 'refused'): string
   })
 }
 
-test('M7: members that left are dialed each second for 5 minutes, and workers share one dial', (t) => {
+test('M7: members that left are redialed every second for 5 minutes; those of one name pattern share a dial', (t) => {
   const workers = Array.from({ length: 200 }, (_, index) =>
     cardOf(`worker-${index}`, { pattern: 'worker-*' }),
   )
@@ -718,17 +718,17 @@ test('M7: members that left are dialed each second for 5 minutes, and workers sh
   t.true(failedDials(scene, 60).filter((address) => address !== 'hub:1').length <= 4)
 })
 
-test('M7: in a large mesh, each node takes only its share of the dials to a member that left', (t) => {
+test('M7: in a mesh of 100, each node redials a member that left at a reduced rate', (t) => {
   const { length } = failedDials(sceneAfterGoodbyes(99, cardOf('hub')), 280)
   t.true(length > 15 && length < 50, `${length}`)
 })
 
-test('M7: the address of a member that left is rarely dialed while a stranger answers there', (t) => {
+test('M7: the address of a member that left is rarely redialed while another node or service answers there', (t) => {
   for (const problem of ['wrong-node: This is "other"', 'network: This is "other"', 'no handshake'])
     t.true(failedDials(sceneAfterGoodbyes(2, cardOf('named')), 60, problem).length <= 5)
 })
 
-test('M7: 256 nodes are remembered, and not those that a user removed', (t) => {
+test('M7: at most 256 former members are redialed, and none that was removed with forget()', (t) => {
   const scene = new Scene()
   for (let index = 0; index < 300; index += 1) {
     scene.greet(`node-${index}`)
@@ -751,7 +751,7 @@ test('M9, M10: there are at most 4,096 members and 1,024 introduced nodes; the r
   t.is(scene.own.introduced.size, 1024)
 })
 
-test('M10: a list is sent in parts of less than 64 KiB', (t) => {
+test('M10: a large member list is sent in parts of less than 64 KiB', (t) => {
   const scene = new Scene()
   for (let index = 0; index < 30; index += 1) {
     scene.own.greeted(0, cardOf(`node-${index}`, { labels: { text: 'x'.repeat(index * 500) } }))
@@ -766,7 +766,7 @@ test('M10: a list is sent in parts of less than 64 KiB', (t) => {
   for (const { cards } of parts) t.true(cards.reduce((sum, card) => sum + card.length + 5, 0) < 64 * 1024)
 })
 
-test('M10: malformed cards, and lists of strangers, are ignored', (t) => {
+test('M10: member lists from unknown peers, and malformed metadata in a list, are ignored', (t) => {
   const scene = new Scene()
   scene.greet('bravo')
   const good = encodeMetadata(cardOf('charlie'))
@@ -777,7 +777,7 @@ test('M10: malformed cards, and lists of strangers, are ignored', (t) => {
 })
 
 for (const state of ['left', 'dead'] as const) {
-  test(`M7: a seed whose member with a generated name is ${state} is dialed each second for 5 minutes`, (t) => {
+  test(`M7: a seed is redialed every second for 5 minutes once its node with a generated name is marked ${state}`, (t) => {
     const scene = new Scene({ seeds: ['10.0.0.1:1'] })
     scene.pass(0)
     scene.own.greeted(0, cardOf('seed-7f3a', { pattern: 'seed-*' }), scene.dials.pop())

@@ -37,14 +37,14 @@ function forEachSeed(check: (network: Network, seed: number) => void): void {
 const names = (machines: readonly Machine[]) => machines.map((machine) => machine.name).sort()
 const members = (machine: Machine) => [...machine.membership.members.keys(), machine.name].sort()
 
-test('machines that know one seed and start together know each other after 2 s', (t) => {
+test('nodes that start together with one seed form a full mesh within 2 s', (t) => {
   forEachSeed((network, seed) => {
     t.true(network.runUntil(() => network.isComplete, 2000) < 2000, `seed ${seed}`)
     for (const machine of network.running) t.deepEqual(members(machine), names(network.running))
   })
 })
 
-test('M3: in a quiet minute, no list is sent', (t) => {
+test('M3: a stable mesh sends only heartbeats and no member lists for a minute', (t) => {
   forEachSeed((network) => {
     network.run(10_000)
     network.resetCounts()
@@ -54,7 +54,7 @@ test('M3: in a quiet minute, no list is sent', (t) => {
   })
 })
 
-test('M3: a changed card reaches all members, also when messages to some of them are lost', (t) => {
+test('M3: changed node metadata reaches all members, even if half of the updates are lost', (t) => {
   forEachSeed((network, seed) => {
     network.run(10_000)
     const [changed] = network.running as [Machine]
@@ -70,7 +70,7 @@ test('M3: a changed card reaches all members, also when messages to some of them
   })
 })
 
-test('M3: two members that cannot reach each other cause few lists, also while cards change', (t) => {
+test('M3: two members that cannot reach each other cause few member list syncs, even while metadata changes', (t) => {
   const network = startMesh(1, 10)
   network.options.loss = 0
   network.run(10_000)
@@ -87,7 +87,7 @@ test('M3: two members that cannot reach each other cause few lists, also while c
   t.false(one.alive.includes(other.name))
 })
 
-test('M6: machines that were killed or stopped are forgotten by all, and do not return', (t) => {
+test('M6: killed or stopped nodes are forgotten by all members, and do not reappear', (t) => {
   forEachSeed((network, seed) => {
     network.run(10_000)
     // The seed is the last one that started, and it is among them.
@@ -123,7 +123,7 @@ test('M7: a partition heals although both sides have forgotten each other', (t) 
   })
 })
 
-test('M7: a member that restarts finds the others although its only seed has gone for good', (t) => {
+test('M7: a restarted member rejoins the mesh although its only seed is permanently gone', (t) => {
   forEachSeed((network, seed) => {
     network.run(10_000)
     const [restarted, ...others] = network.running as [Machine, ...Machine[]]
@@ -135,7 +135,7 @@ test('M7: a member that restarts finds the others although its only seed has gon
   })
 })
 
-test('M7: two meshes that were started separately unite when the seed of one becomes reachable', (t) => {
+test('M7: two separately started meshes merge when a seed of one of them joins the other', (t) => {
   forEachSeed((network, seed) => {
     for (let count = 0; count < 5; count += 1) network.start(`other-${count}`, ['other-0:1', 'bridge:1'])
     network.run(60_000)
@@ -145,7 +145,7 @@ test('M7: two meshes that were started separately unite when the seed of one bec
   })
 })
 
-test('M1, M10: a member that invents 10,000 others adds no member, and causes a bounded number of dials', (t) => {
+test('M1, M10: a member list with 10,000 fake nodes adds no member and causes a bounded number of dials', (t) => {
   const network = startMesh(1, 6)
   network.run(10_000)
   const real = network.running

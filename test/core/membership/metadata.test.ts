@@ -25,17 +25,17 @@ const card: NodeMetadata = {
 
 const decoded = (fields: object) => decodeMetadata(encodeBody(fields).bytes)
 
-test('a card arrives as it was, with or without a pattern', (t) => {
+test('node metadata survives an encoding round trip, with or without a name pattern', (t) => {
   t.deepEqual(decodeMetadata(encodeMetadata(card)), card)
   const { pattern: _, ...plain } = card
   t.like(decodeMetadata(encodeMetadata(plain)), plain)
 })
 
-test('unknown fields of a card are ignored, so that later versions may add some', (t) => {
+test('decodeMetadata ignores unknown fields, for forward compatibility', (t) => {
   t.deepEqual(decoded({ ...card, color: 'red' }), card)
 })
 
-test('a malformed card is a fault with a text, for each field', (t) => {
+test('decodeMetadata returns an error message that names the malformed field', (t) => {
   const faults: [change: object, fault: RegExp][] = [
     [{ name: 'a b' }, /^a name has /],
     [{ name: 7 }, /^a name has /],
@@ -57,7 +57,7 @@ test('a malformed card is a fault with a text, for each field', (t) => {
   t.is(decodeMetadata(encodeBody([1]).bytes), 'the metadata is not a map')
 })
 
-test('each truncation of a card is a fault, and no changed byte makes decoding throw', (t) => {
+test('decodeMetadata returns an error for every truncation, and never throws on a corrupted byte', (t) => {
   const bytes = encodeMetadata(card)
   for (let length = 0; length < bytes.length; length += 1)
     t.is(typeof decodeMetadata(bytes.subarray(0, length)), 'string')
@@ -68,7 +68,7 @@ test('each truncation of a card is a fault, and no changed byte makes decoding t
   }
 })
 
-test('M10: a card has at most 16 KiB, and the error says what to change', (t) => {
+test('M10: node metadata above 16 KiB is rejected, with an error that says how to shrink it', (t) => {
   const large = { ...card, labels: { text: 'x'.repeat(MAX_METADATA_BYTES) } }
   t.throws(() => encodeMetadata(large), {
     message: /16\d{3} bytes, and at most 16384 are allowed\. Use fewer/,
@@ -79,7 +79,7 @@ test('M10: a card has at most 16 KiB, and the error says what to change', (t) =>
   })
 })
 
-test('M2: the hash covers name, incarnation and revision, and not the order', (t) => {
+test('M2: the membership hash depends on name, incarnation and revision, but not on member order', (t) => {
   const others = [{ name: 'worker-7f3b' }, { incarnation: 5 as Incarnation }, { revision: 4 }]
   const parts = [card, ...others.map((change) => ({ ...card, ...change }))].map(hashOf)
   t.is(new Set(parts).size, 4)
@@ -96,6 +96,6 @@ test('M2: the hash covers name, incarnation and revision, and not the order', (t
   for (const part of [...parts, sum]) t.true(Number.isSafeInteger(part) && part >= 0 && part < 2 ** 48)
 })
 
-test('M2: a fixed example, for nodes in other languages', (t) => {
+test('M2: hashOf matches a fixed test vector for implementations in other languages', (t) => {
   t.is(hashOf({ ...card, name: 'alpha', incarnation: 1 as Incarnation, revision: 1 }), 192_180_055_098_453)
 })

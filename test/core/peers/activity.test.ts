@@ -5,7 +5,7 @@ import { PeerActivity } from '../../../src/core/peers/activity.ts'
 import type { Message } from '../../../src/core/wire/messages.ts'
 import { bodyOf, reply, request } from '../../support/samples.ts'
 
-test('L22: data counts and upkeep does not; against a deaf peer, requests do not count either', (t) => {
+test('L22: PeerActivity counts replies but not heartbeats, and requests only if the peer still hears us', (t) => {
   const counts = (message: Message): boolean[] => {
     const flow = new PeerActivity()
     flow.note(1000, [message])
@@ -16,7 +16,7 @@ test('L22: data counts and upkeep does not; against a deaf peer, requests do not
   t.deepEqual(counts({ kind: 'heartbeat-reply', number: 1, loopDelayMs: 0 }), [false, false, false])
 })
 
-test('L23: the slower a transfer is, the longer it may pause', (t) => {
+test('L23: PeerActivity tolerates a longer pause on a slower transfer, up to a limit', (t) => {
   const mayPause = (gapMs: number, pauseMs: number): boolean => {
     const flow = new PeerActivity()
     for (const step of [0, 1, 2])
@@ -28,7 +28,7 @@ test('L23: the slower a transfer is, the longer it may pause', (t) => {
   t.false(mayPause(5000, 8000), 'the upper limit')
 })
 
-test('L23: a credit excuses a silence for the time of the bytes that it allows, and at most for 8 s', (t) => {
+test('L23: after a CREDIT, silence is tolerated for as long as the granted bytes take, at most 8 s', (t) => {
   /** The last of three credits, 200 ms and `stepBytes` apart, allows `allowedBytes` more. */
   const isExcused = (stepBytes: number, allowedBytes: number, pauseMs: number): boolean => {
     const flow = new PeerActivity()

@@ -10,7 +10,7 @@ function callers(): CallerRegistry<object> {
   return new CallerRegistry(() => ({}))
 }
 
-test('S15: the same run that returns in time meets its memory and its number', (t) => {
+test('S15: CallerRegistry keeps the state and dedupe window of an incarnation that reconnects in time', (t) => {
   const known = callers()
   const first = known.enter(hello())
   known.leave(1000, first)
@@ -19,7 +19,7 @@ test('S15: the same run that returns in time meets its memory and its number', (
   t.is(second.window, first.window)
 })
 
-test('S15: another run, role or name has another memory and number', (t) => {
+test('S15: CallerRegistry gives a different incarnation, role or name its own dedupe window', (t) => {
   const known = callers()
   const windows = [
     known.enter(hello()),
@@ -30,7 +30,7 @@ test('S15: another run, role or name has another memory and number', (t) => {
   t.is(new Set(windows).size, 4)
 })
 
-test('S15: a memory is forgotten when its time is over, and its number never returns', (t) => {
+test('S15: CallerRegistry drops a disconnected caller after CALLER_KEPT_MS, and never reuses its window number', (t) => {
   const known = callers()
   const first = known.enter(hello())
   known.leave(0, first)
@@ -42,7 +42,7 @@ test('S15: a memory is forgotten when its time is over, and its number never ret
   t.true(known.enter(hello()).window > other.window)
 })
 
-test('S15: a caller that stays keeps its memory, and keeps nobody else from being forgotten', (t) => {
+test('S15: a connected caller stays in CallerRegistry and does not block the expiry of others', (t) => {
   const known = callers()
   known.leave(0, known.enter(hello({ name: 'charlie' })))
   const member = known.enter(hello({ name: 'charlie' }))
@@ -53,7 +53,7 @@ test('S15: a caller that stays keeps its memory, and keeps nobody else from bein
   t.is(known.enter(hello({ name: 'charlie' })), member)
 })
 
-test('S15: above the bound those that left first are forgotten, never one that is here', (t) => {
+test('S15: above MAX_CALLERS, the callers that disconnected first are evicted, never a connected one', (t) => {
   const known = callers()
   const here = known.enter(hello({ name: 'charlie' }))
   for (let count = 1; count <= MAX_CALLERS + 50; count += 1) {
@@ -66,7 +66,7 @@ test('S15: above the bound those that left first are forgotten, never one that i
   t.true(names.has('client/client-52/1'))
 })
 
-test('S15: clients that come and go do not have a member forgotten that left before them', (t) => {
+test('S15: client churn does not evict a disconnected member from CallerRegistry', (t) => {
   const known = callers()
   const member = known.enter(hello())
   known.leave(0, member)
@@ -77,7 +77,7 @@ test('S15: clients that come and go do not have a member forgotten that left bef
   t.is(known.enter(hello()).window, member.window)
 })
 
-test('S15: a memory with two sessions is left when both have ended', (t) => {
+test('S15: a caller with two sessions does not expire while one of them is still open', (t) => {
   const known = callers()
   const first = known.enter(hello())
   known.enter(hello())
@@ -86,14 +86,14 @@ test('S15: a memory with two sessions is left when both have ended', (t) => {
   t.is(known.enter(hello()).window, first.window)
 })
 
-test('those without a session stand first, in the order in which they left', (t) => {
+test('CallerRegistry.leftFirst lists disconnected callers first, in the order of their disconnects', (t) => {
   const known = callers()
   const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((name) => known.enter(hello({ name })))
   for (const left of [c, a]) if (left !== undefined) known.leave(10, left)
   t.deepEqual([...known.leftFirst()], [c, a, b, d])
 })
 
-test('S15: its owner hears of each memory that is forgotten, once', (t) => {
+test('S15: CallerRegistry invokes its eviction callback once for an expired caller', (t) => {
   const forgotten: object[] = []
   const known = new CallerRegistry<object>(
     ({ name }) => ({ name }),

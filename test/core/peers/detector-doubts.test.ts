@@ -7,7 +7,7 @@ import test from 'ava'
 import { alive, run, type Scene, START, states, unknown } from '../../support/detector-scene.ts'
 import { incarnation } from '../../support/samples.ts'
 
-test('L14: a peer that is busy by silence for 20 ticks hangs: told once, still alive, and over when it is heard', (t) => {
+test('L14: a peer that is silent for 20 ticks is reported as hung once, and stays alive until it recovers', (t) => {
   const scene = alive()
   const { detector, life, out } = scene
   run(scene, START + 19_999)
@@ -21,7 +21,7 @@ test('L14: a peer that is busy by silence for 20 ticks hangs: told once, still a
   t.false(life.isHung)
 })
 
-test('L14: a peer that hangs is dead when its process is', (t) => {
+test('L14: a hung peer is marked dead as soon as its link closes', (t) => {
   const scene = alive()
   run(scene, START + 50_000)
   scene.out.told()
@@ -30,7 +30,7 @@ test('L14: a peer that hangs is dead when its process is', (t) => {
   t.like(scene.life, { busy: false, isHung: false })
 })
 
-test('L15: a peer whose address does not answer the dial after its link fell silent is dead', (t) => {
+test('L15: a peer is marked dead when its link times out and the next dial times out too', (t) => {
   const scene = alive()
   const { detector } = scene
   detector.heard(START + 300, 'bravo')
@@ -40,7 +40,7 @@ test('L15: a peer whose address does not answer the dial after its link fell sil
   t.deepEqual(states(scene.out), [[1510, 'dead']])
 })
 
-test('L15: a peer that is heard after its link broke has its time, and so has one that was never met', (t) => {
+test('L15: dial timeouts do not hasten the death of a peer heard since its link broke, or of one never reached', (t) => {
   const scene = alive()
   const { detector } = scene
   detector.linkDown(START + 1000, 'bravo', 'silent')
@@ -57,7 +57,7 @@ test('L15: a peer that is heard after its link broke has its time, and so has on
   t.deepEqual(run(stranger, START + 10_000), [[3000, 'dead']])
 })
 
-test('L17: whether the process of a quiet peer runs is asked while its link stands, and only then', (t) => {
+test('L17: a silent peer is probed every tick, but only while its link is up', (t) => {
   const scene = alive()
   const asked: number[] = []
   const wakeUntil = (until: number): void => {
@@ -88,7 +88,7 @@ function deaf(): Scene {
   return scene
 }
 
-test('L20: about a peer that says that it does not hear us is asked at once, and again only after a tick', (t) => {
+test('L20: a peer that reports not hearing this node is probed immediately, then at most once a tick', (t) => {
   const scene = deaf()
   const probe = { kind: 'probe-peer', peer: 'bravo', why: 'deaf' } as const
   t.deepEqual(scene.out.told(), [{ ...probe, now: START + 500 }])
@@ -103,7 +103,7 @@ test('L20: about a peer that says that it does not hear us is asked at once, and
   t.true(scene.detector.hearsNothing(START + 2600, 'bravo'))
 })
 
-test('L20: who goes down in silence is told that nothing is heard of it, sooner than who is quiet on a link that stands', (t) => {
+test('L20: linkDown asks to notify the peer only after a tick of silence and a timeout or unreachable host', (t) => {
   for (const [quietMs, cause, isTold] of [
     [999, 'silent', false],
     [1000, 'silent', true],
@@ -116,7 +116,7 @@ test('L20: who goes down in silence is told that nothing is heard of it, sooner 
   }
 })
 
-test('L20: a peer that does not hear us and whose host does not answer is dead at once, though it is heard', (t) => {
+test('L20: an unreachable peer that reports not hearing this node is dead, although its messages arrive', (t) => {
   const scene = deaf()
   const { detector, out } = scene
   detector.linkDown(START + 900, 'bravo', 'unreachable')
@@ -133,7 +133,7 @@ test('L20: a peer that does not hear us and whose host does not answer is dead a
   t.deepEqual(states(out), [[20_000, 'alive']], 'what it said is long ago')
 })
 
-test('L20: a peer may also say that it does not hear us after its host did not answer', (t) => {
+test('L20: a peer is also marked dead if it first becomes unreachable and then reports not hearing this node', (t) => {
   const { detector, out } = alive()
   detector.linkDown(START + 900, 'bravo', 'unreachable')
   t.deepEqual(states(out), [])
@@ -142,7 +142,7 @@ test('L20: a peer may also say that it does not hear us after its host did not a
   t.deepEqual(states(out), [[1000, 'dead']])
 })
 
-test('L20: that a peer hears us again, a link that comes up and an introduction take it back', (t) => {
+test('L20: a peer marked dead by a one-way partition revives on a positive report, a new link or a HELLO', (t) => {
   const backs: Readonly<Record<string, (detector: Scene['detector'], now: number) => void>> = {
     'it hears us': (detector, now) => detector.hears(now, 'bravo', true),
     'its link is up': (detector, now) => {
@@ -167,7 +167,7 @@ test('L20: that a peer hears us again, a link that comes up and an introduction 
   }
 })
 
-test('L20: what a peer said 2 ticks ago does not count, nor does a link whose end the host of the peer told', (t) => {
+test("L20: a peer's report of not hearing this node kills it only if it is recent and its host is unreachable", (t) => {
   for (const [at, cause] of [
     [START + 2500, 'unreachable'],
     [START + 900, 'closed'],

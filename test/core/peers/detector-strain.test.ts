@@ -13,7 +13,7 @@ function linkless(): Scene {
   return scene
 }
 
-test('L21: while our own turns come late, a peer has more time before it is suspect and dead', (t) => {
+test('L21: local event loop lag delays marking a silent peer as suspect and dead', (t) => {
   const scene = linkless()
   scene.own.delayMs = 400
   t.deepEqual(run(scene, START + 3299), [], 'without the delay it would be dead at 3000')
@@ -23,7 +23,7 @@ test('L21: while our own turns come late, a peer has more time before it is susp
   ])
 })
 
-test('L21: a peer that is heard within its grace was never anything but alive', (t) => {
+test('L21: a peer that is heard within the grace period for event loop lag never becomes suspect', (t) => {
   const scene = linkless()
   scene.own.delayMs = 400
   run(scene, START + 3250)
@@ -33,7 +33,7 @@ test('L21: a peer that is heard within its grace was never anything but alive', 
   t.is(scene.life.state, 'alive')
 })
 
-test('L21: when our turns come in time again, no more time is given than is left of the grace, within a fifth of a tick', (t) => {
+test('L21: the grace period for a silent peer ends within a fifth of a tick after the event loop lag does', (t) => {
   for (const overAt of [2000, 2730, 3001, 3255]) {
     const scene = linkless()
     scene.own.delayMs = 700
@@ -46,7 +46,7 @@ test('L21: when our turns come in time again, no more time is given than is left
   }
 })
 
-test('L21: a peer that would not be suspect without any grace is not looked at more often for having some', (t) => {
+test('L21: event loop lag causes no extra FailureDetector wakeups before the normal suspect timeout', (t) => {
   const looksAt = (delayMs: number): number[] => {
     const { detector, own } = alive()
     own.delayMs = delayMs
@@ -60,7 +60,7 @@ test('L21: a peer that would not be suspect without any grace is not looked at m
   t.deepEqual(looksAt(400), looksAt(0))
 })
 
-test('L21: however late turns come, a peer that is silent is dead 3000 ms later at the latest', (t) => {
+test('L21: event loop lag delays marking a silent peer as dead by at most 3000 ms', (t) => {
   const scene = linkless()
   scene.own.delayMs = 60_000
   t.deepEqual(run(scene, START + 100_000), [
@@ -69,7 +69,7 @@ test('L21: however late turns come, a peer that is silent is dead 3000 ms later 
   ])
 })
 
-test('L21: a peer that said that its own turns come late has more time, which fades', (t) => {
+test('L21: a peer that reports its own event loop lag gets a grace period that decays over time', (t) => {
   const scene = linkless()
   scene.detector.load(START + 1500, 'bravo', 700)
   // Of these 700 ms a half is left at 2500, and nothing at 3500.
@@ -80,7 +80,7 @@ test('L21: a peer that said that its own turns come late has more time, which fa
   t.true((changes.at(-1)?.[0] ?? 0) <= 4000)
 })
 
-test('L21: late turns make a peer on a link that stands busy later, too', (t) => {
+test('L21: local event loop lag also delays marking a silent, connected peer as busy', (t) => {
   const scene = alive()
   scene.own.delayMs = 400
   run(scene, START + 3299)
@@ -89,7 +89,7 @@ test('L21: late turns make a peer on a link that stands busy later, too', (t) =>
   t.true(scene.life.busy)
 })
 
-test('L15, L21: two silences are not enough while turns come late; time decides', (t) => {
+test('L15, L21: during local event loop lag, two connection timeouts do not mark a peer dead early', (t) => {
   const scene = alive()
   const { detector } = scene
   scene.own.delayMs = 400
@@ -102,7 +102,7 @@ test('L15, L21: two silences are not enough while turns come late; time decides'
   ])
 })
 
-test('L7, L20, L21: what the operating system of a peer says counts at once, however late turns come', (t) => {
+test('L7, L20, L21: a refused connection or a one-way partition marks a peer dead at once, despite event loop lag', (t) => {
   const refused = linkless()
   refused.own.delayMs = 60_000
   refused.detector.linkDown(START + 20, 'bravo', 'refused')
@@ -115,7 +115,7 @@ test('L7, L20, L21: what the operating system of a peer says counts at once, how
   t.deepEqual(states(deaf.out), [[900, 'dead']])
 })
 
-test('L17: a missing reply is a reason for a probe, but not while an event loop is late', (t) => {
+test("L17: a missing heartbeat reply triggers a probe, unless either node's event loop is lagging", (t) => {
   const { detector, own, out } = alive()
   detector.missesReply(START + 100, 'bravo')
   t.like(out.toldOf('probe-peer'), [{ now: START + 100, peer: 'bravo', why: 'no-reply' }])
@@ -128,7 +128,7 @@ test('L17: a missing reply is a reason for a probe, but not while an event loop 
   t.deepEqual(out.toldOf('probe-peer'), [])
 })
 
-test('L17, L21: silence that does not count causes no probe, and the probe comes before the peer is busy', (t) => {
+test('L17, L21: event loop lag postpones the probe of a silent peer, but not until the peer is marked busy', (t) => {
   const scene = alive()
   scene.own.delayMs = 400
   run(scene, START + 2899)

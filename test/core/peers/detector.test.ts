@@ -7,7 +7,7 @@ import test from 'ava'
 import { alive, run, START, states, unknown } from '../../support/detector-scene.ts'
 import { incarnation } from '../../support/samples.ts'
 
-test('L6: a peer begins as suspect, and is dead when it was not heard for 3 ticks', (t) => {
+test('L6: a new peer starts as suspect, and is marked dead after 3 ticks without a message', (t) => {
   const scene = unknown()
   t.is(scene.life.state, 'suspect')
   t.deepEqual(run(scene, START + 2999), [])
@@ -15,7 +15,7 @@ test('L6: a peer begins as suspect, and is dead when it was not heard for 3 tick
   t.is(scene.detector.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('L6: a peer that was never heard does not come alive by a link', (t) => {
+test('L6: a new peer becomes alive with its first message, not when its link comes up', (t) => {
   const scene = unknown()
   scene.detector.linkUp(START, 'bravo')
   t.deepEqual(run(scene, START + 100_000), [])
@@ -24,13 +24,13 @@ test('L6: a peer that was never heard does not come alive by a link', (t) => {
   t.deepEqual(states(scene.out), [[100_000, 'alive']])
 })
 
-test('L6: a peer that was never met is given its time, though its address refuses', (t) => {
+test('L6: a refused connection does not mark a peer dead early if it was never reached', (t) => {
   const scene = unknown()
   scene.detector.linkDown(START + 5, 'bravo', 'refused')
   t.deepEqual(run(scene, START + 2999), [])
 })
 
-test('L4: a peer whose link stands and that is quiet is alive and busy, and heard again it is not', (t) => {
+test('L4: a silent peer with an open link is alive and busy until its next message', (t) => {
   const scene = alive()
   run(scene, START + 2499)
   t.false(scene.life.busy)
@@ -42,7 +42,7 @@ test('L4: a peer whose link stands and that is quiet is alive and busy, and hear
   t.is(scene.detector.deadline, START + 8100)
 })
 
-test('L4: a peer whose link is down is suspect after 2.5 ticks and dead after 3', (t) => {
+test('L4: a peer whose link is down becomes suspect after 2.5 ticks and dead after 3', (t) => {
   const scene = alive()
   scene.detector.linkDown(START + 100, 'bravo', 'closed')
   t.deepEqual(run(scene, START + 10_000), [
@@ -51,7 +51,7 @@ test('L4: a peer whose link is down is suspect after 2.5 ticks and dead after 3'
   ])
 })
 
-test('L4: a busy peer whose link breaks is judged at once', (t) => {
+test('L4: a peer that is busy after a long silence is marked dead as soon as its link closes', (t) => {
   const scene = alive()
   run(scene, START + 5000)
   scene.out.told()
@@ -62,7 +62,7 @@ test('L4: a busy peer whose link breaks is judged at once', (t) => {
   )
 })
 
-test('L5: a peer is busy while it says that its loop lags', (t) => {
+test('L5: a peer is busy while it reports an event loop lag of 250 ms or more', (t) => {
   const { detector, out } = alive()
   detector.load(START, 'bravo', 249)
   t.deepEqual(out.told(), [])
@@ -75,7 +75,7 @@ test('L5: a peer is busy while it says that its loop lags', (t) => {
   )
 })
 
-test('L5: what a peer says of its loop within 500 ms of a silence is about that silence, and does not count', (t) => {
+test('L5: event loop lag that a peer reports within 500 ms after a silence does not mark it busy again', (t) => {
   const scene = alive()
   const { detector, out } = scene
   run(scene, START + 3000)
@@ -90,13 +90,13 @@ test('L5: what a peer says of its loop within 500 ms of a silence is about that 
   t.deepEqual(out.told(), [{ kind: 'peer-busy', peer: 'bravo', busy: true }])
 })
 
-test('L5: what a peer that is not alive says of its loop does not count', (t) => {
+test('L5: event loop lag reported by a peer that is not alive is ignored', (t) => {
   const { detector, out } = unknown()
   detector.load(START, 'bravo', 900)
   t.deepEqual(out.told(), [])
 })
 
-test('L6: a dead peer comes alive by being heard, not by a link, and it is told how long it was lost', (t) => {
+test('L6: a dead peer is revived by a message, not by a new link, and the event gives the downtime in lostMs', (t) => {
   const scene = alive()
   scene.detector.linkDown(START, 'bravo', 'closed')
   run(scene, START + 5000)
@@ -109,7 +109,7 @@ test('L6: a dead peer comes alive by being heard, not by a link, and it is told 
   t.is(scene.detector.deadline, START + 8101)
 })
 
-test('L6: a suspect peer comes alive when the link to it comes up', (t) => {
+test('L6: a suspect peer becomes alive when its link comes up', (t) => {
   const scene = alive()
   scene.detector.linkDown(START, 'bravo', 'closed')
   t.deepEqual(run(scene, START + 2600), [[2500, 'suspect']])
@@ -118,7 +118,7 @@ test('L6: a suspect peer comes alive when the link to it comes up', (t) => {
   t.true(scene.life.busy)
 })
 
-test('L7: a refused dial after the link broke is death at once', (t) => {
+test('L7: a peer is marked dead immediately if its link closes and the next dial is refused', (t) => {
   const { detector, out } = alive()
   detector.heard(START + 100, 'bravo')
   detector.linkDown(START + 100, 'bravo', 'closed')
@@ -127,7 +127,7 @@ test('L7: a refused dial after the link broke is death at once', (t) => {
   t.deepEqual(states(out), [[110, 'dead']])
 })
 
-test('L7: last words do not help, but what is heard later than 50 ms after the break does', (t) => {
+test('L7: a refused dial marks a peer dead unless a message came more than 50 ms after its link closed', (t) => {
   for (const [heardAfterMs, expected] of [
     [50, 'dead'],
     [51, 'alive'],
@@ -140,14 +140,14 @@ test('L7: last words do not help, but what is heard later than 50 ms after the b
   }
 })
 
-test('L7: a refusal does not count against a peer that is heard and whose link was never up', (t) => {
+test('L7: a refused dial does not mark a peer dead that has sent HELLO and whose link was never up', (t) => {
   const { detector, life } = unknown()
   detector.met(START + 10, 'bravo', incarnation(1))
   detector.linkDown(START + 20, 'bravo', 'refused')
   t.is(life.state, 'alive')
 })
 
-test('L7: being heard, and a link that comes up, take a refusal back', (t) => {
+test('L7: a peer marked dead by a refused dial is revived by a message, with or without a new link', (t) => {
   for (const how of ['heard', 'linkUp'] as const) {
     const scene = alive()
     scene.detector.linkDown(START, 'bravo', 'closed')
@@ -158,7 +158,7 @@ test('L7: being heard, and a link that comes up, take a refusal back', (t) => {
   }
 })
 
-test('L8: another incarnation is a restart, the same one is not', (t) => {
+test('L8: FailureDetector emits peer-restarted for a new incarnation, but not for the same one', (t) => {
   const { detector, out } = alive()
   detector.met(START + 10, 'bravo', incarnation(1))
   t.deepEqual(out.told(), [])
@@ -171,7 +171,7 @@ test('L8: another incarnation is a restart, the same one is not', (t) => {
   ])
 })
 
-test('L9: a peer that left stays so, whatever comes, until another run of it is met', (t) => {
+test('L9: a peer stays in the state "left" until a new incarnation of it connects', (t) => {
   const scene = alive()
   const { detector, out } = scene
   detector.left(START + 10, 'bravo')
@@ -190,7 +190,7 @@ test('L9: a peer that left stays so, whatever comes, until another run of it is 
   t.like(back, { kind: 'peer-state', state: 'alive', lostMs: 199_990 })
 })
 
-test('L10: silence that is our own fault is forgiven', (t) => {
+test("L10: FailureDetector.forgive subtracts a local stall from a peer's silence", (t) => {
   const scene = alive()
   scene.detector.linkDown(START, 'bravo', 'closed')
   scene.detector.forgive(START + 2400, 2000)
@@ -201,7 +201,7 @@ test('L10: silence that is our own fault is forgiven', (t) => {
   ])
 })
 
-test('L10: a turn that comes too late takes its delay off the silence before anything is judged', (t) => {
+test("L10: a late event loop turn is subtracted from a peer's silence before its state is evaluated", (t) => {
   const scene = alive()
   scene.detector.linkDown(START, 'bravo', 'closed')
   const now = START + 10_000
@@ -228,24 +228,24 @@ for (const [event, happen] of Object.entries({
   'a broken link': (detector, now) => detector.linkDown(now, 'bravo', 'closed'),
   'a change of the expected tick': (detector, now) => detector.expect(now, 'bravo', 7500),
 }))
-  test(`L10: three stalls of a silence are excused, and three more after ${event}`, (t) => {
+  test(`L10: at most three local stalls are subtracted from a peer's silence, and three more after ${event}`, (t) => {
     const scene = alive()
     t.is(stallFiveTimes(scene, START), 3000)
     happen(scene.detector, START + 5000)
     t.is(stallFiveTimes(scene, START + 5000), 3000)
   })
 
-test('L10: all stalls are excused until a peer is first heard', (t) => {
+test('L10: every local stall is subtracted from the silence of a peer that has never sent a message', (t) => {
   t.is(stallFiveTimes(unknown(), START), 5000)
 })
 
-test('L10: silence is forgiven up to now, not into the future', (t) => {
+test("L10: FailureDetector.forgive never moves the start of a peer's silence into the future", (t) => {
   const scene = alive()
   scene.detector.forgive(START + 100, 5000)
   t.is(scene.life.quietSince, START + 100)
 })
 
-test('L10: what is forgiven makes neither a suspect nor a dead peer alive', (t) => {
+test('L10: FailureDetector.forgive does not make a suspect or dead peer alive', (t) => {
   const scene = alive()
   scene.detector.linkDown(START, 'bravo', 'closed')
   run(scene, START + 2600)
@@ -257,7 +257,7 @@ test('L10: what is forgiven makes neither a suspect nor a dead peer alive', (t) 
   t.is(scene.life.state, 'dead')
 })
 
-test('no verdict flaps: with heartbeats every 2 ticks a peer stays alive and is never reported', (t) => {
+test('a peer that sends a heartbeat every 2 ticks stays alive and causes no events', (t) => {
   const scene = alive()
   for (let now = START; now < START + 100_000; now += 2000) {
     scene.detector.heard(now, 'bravo')
@@ -266,14 +266,14 @@ test('no verdict flaps: with heartbeats every 2 ticks a peer stays alive and is 
   t.deepEqual(scene.out.told(), [])
 })
 
-test('a wake before its time does nothing', (t) => {
+test('waking FailureDetector before its deadline has no effect', (t) => {
   const { detector, out } = alive()
   detector.wake(START + 2099)
   t.deepEqual(out.told(), [])
   t.is(detector.deadline, START + 2100)
 })
 
-test('L4, L8: a peer that restarts while it is silent is watched as before', (t) => {
+test('L4, L8: a restart of a silent peer clears its busy flag and restarts its silence timer', (t) => {
   const scene = alive()
   t.deepEqual(run(scene, START + 4000), [])
   t.true(scene.life.isSilent)
@@ -285,7 +285,7 @@ test('L4, L8: a peer that restarts while it is silent is watched as before', (t)
   t.true(scene.life.isSilent)
 })
 
-test('a peer that is heard in time is hardly ever looked at because its time is over', (t) => {
+test('the timer of FailureDetector never fires for a peer that sends a message every tick', (t) => {
   const { detector } = alive()
   let looks = 0
   for (let now = START; now <= START + 60_000; now += 1000) {
@@ -295,7 +295,7 @@ test('a peer that is heard in time is hardly ever looked at because its time is 
   t.is(looks, 0)
 })
 
-test('a proxy that hangs up at once is no second silence, until a reply could have come', (t) => {
+test('a proxy that closes the connection at once marks a peer dead only after a reply could have arrived', (t) => {
   const scene = alive()
   const { detector } = scene
   detector.linkDown(START + 100, 'bravo', 'closed')

@@ -5,7 +5,7 @@
 import test from 'ava'
 import { EventLoopLagMonitor } from '../../../src/core/peers/event-loop-lag.ts'
 
-test('L10: a wake that is 100 ms late or more is a stall, a shorter delay is not', (t) => {
+test('L10: EventLoopLagMonitor reports a stall only if a timer fires at least 100 ms late', (t) => {
   const health = new EventLoopLagMonitor()
   t.is(health.woke(1000, 1000), 0)
   t.is(health.woke(1099, 1000), 0)
@@ -14,14 +14,14 @@ test('L10: a wake that is 100 ms late or more is a stall, a shorter delay is not
   t.is(health.woke(9300, 9100), 200)
 })
 
-test('L10: a wake before its time, or without one, is none', (t) => {
+test('L10: EventLoopLagMonitor reports no stall for an early wakeup or one without a deadline', (t) => {
   const health = new EventLoopLagMonitor()
   t.is(health.woke(1000, 2000), 0)
   t.is(health.woke(1000, Number.POSITIVE_INFINITY), 0)
   t.is(health.delayMs(1000), 0)
 })
 
-test('L11: the delay that is told fades to 0 within 500 ms', (t) => {
+test('L11: EventLoopLagMonitor.delayMs decays to 0 within 500 ms', (t) => {
   const health = new EventLoopLagMonitor()
   health.woke(10_000, 9600)
   t.deepEqual(
@@ -30,7 +30,7 @@ test('L11: the delay that is told fades to 0 within 500 ms', (t) => {
   )
 })
 
-test('L21: how late the loop ran fades to 0 within 2000 ms, and is noted however little it was', (t) => {
+test('L21: EventLoopLagMonitor.strainMs records even a small lag, and decays to 0 within 2000 ms', (t) => {
   const health = new EventLoopLagMonitor()
   health.woke(10_000, 9960)
   t.deepEqual(
@@ -43,7 +43,7 @@ test('L21: how late the loop ran fades to 0 within 2000 ms, and is noted however
   t.is(health.strainMs(11_000), 100, 'a longer one does')
 })
 
-test('L11: a longer delay replaces what has faded, a shorter one does not', (t) => {
+test('L11: a new lag replaces EventLoopLagMonitor.delayMs only if it exceeds the decayed value', (t) => {
   const health = new EventLoopLagMonitor()
   health.woke(10_000, 9600)
   health.woke(10_250, 10_200)

@@ -7,18 +7,28 @@ import { ProcessExitEvidence } from '../../../src/core/peers/exit-evidence.ts'
 import { simulate } from '../../../src/sim/index.ts'
 
 for (const [title, steps, hasEnded, { addresses = 1, wasHeard = true } = {}] of [
-  ['a vacant address shows the end', 'vacant', true],
-  ['later silence does not undo it', 'vacant silent', true],
-  ['a message does', 'vacant heard', false],
-  ['silence alone shows nothing', 'silent silent', false],
-  ['a peer that was never heard may have started since', 'vacant silent', false, { wasHeard: false }],
+  ['a process counts as exited when its address refuses a dial', 'vacant', true],
+  ['a process still counts as exited after a later dial timeout', 'vacant silent', true],
+  ['a process no longer counts as exited once a message arrives from it', 'vacant heard', false],
+  ['a process does not count as exited after dial timeouts alone', 'silent silent', false],
   [
-    'one vacant address beside a silent one shows nothing',
+    'a dial timeout undoes the exit of a peer that never sent a message',
+    'vacant silent',
+    false,
+    { wasHeard: false },
+  ],
+  [
+    'a process does not count as exited if one address refuses and another times out',
     'silent vacant silent vacant',
     false,
     { addresses: 2 },
   ],
-  ['all addresses in a row do', 'silent vacant vacant', true, { addresses: 2 }],
+  [
+    'a process counts as exited when all its addresses refuse dials in a row',
+    'silent vacant vacant',
+    true,
+    { addresses: 2 },
+  ],
 ])
   test(`L28: ${title}`, (t) => {
     const evidence = new ProcessExitEvidence()

@@ -61,7 +61,7 @@ function heartbeatsUntil(
   return seen
 }
 
-test('L1: a link that opens heartbeats at once, with the load of this node', (t) => {
+test("L1: a new link sends a heartbeat immediately, with the node's event loop delay", (t) => {
   const { heartbeats, out } = scene()
   t.is(heartbeats.deadline, Number.POSITIVE_INFINITY)
   heartbeats.start(100, LINE, owner())
@@ -87,7 +87,7 @@ test('L1: the time between two heartbeats is uniform between 1.7 and 1.9 ticks',
   t.true(Math.abs(sum / gaps.length - 900) < 10, `${sum / gaps.length}`)
 })
 
-test('L2: an echo is wanted by the first beat, by every eighth, and when the owner says so', (t) => {
+test("L2: a heartbeat requests a reply if it is every eighth, or if the link's wantsReply() is true", (t) => {
   const { heartbeats, out } = scene()
   let isOwed = false
   heartbeats.start(
@@ -104,7 +104,7 @@ test('L2: an echo is wanted by the first beat, by every eighth, and when the own
   t.true(owed.every(([, , wantsReply]) => wantsReply))
 })
 
-test('L3: the round trip is measured by the echo of the last beat that wanted one', (t) => {
+test('L3: rttMs is measured only from the reply to the last heartbeat that requested one', (t) => {
   const { heartbeats, out } = scene()
   heartbeats.start(100, LINE, owner())
   out.sent()
@@ -115,7 +115,7 @@ test('L3: the round trip is measured by the echo of the last beat that wanted on
   t.is(heartbeats.rttMs(LINE), 7)
 })
 
-test('L17: an echo that has not come by the next beat is missed, at each beat until the next one comes', (t) => {
+test('L17: an overdue heartbeat reply is reported as missed at every heartbeat until it arrives', (t) => {
   const { heartbeats } = scene()
   const link = owner()
   heartbeats.start(0, LINE, link)
@@ -129,7 +129,7 @@ test('L17: an echo that has not come by the next beat is missed, at each beat un
   t.is(link.misses, 3)
 })
 
-test('L20: every beat tells whether the peer is quiet, and a question is one more beat, out of turn, on an open link', (t) => {
+test('L20: ask() sends an extra heartbeat on an open link, and every heartbeat carries hearsNothing', (t) => {
   const { heartbeats, out } = scene()
   heartbeats.ask(0, LINE)
   t.deepEqual(out.sent(), [], 'nobody is there yet')
@@ -158,7 +158,7 @@ test('L20: every beat tells whether the peer is quiet, and a question is one mor
   )
 })
 
-test('L1: a link that closes heartbeats no more, and starts from the beginning when it opens again', (t) => {
+test('L1: heartbeats stop when a link closes, and are numbered from 1 again when it reopens', (t) => {
   const { heartbeats, out } = scene()
   heartbeats.start(0, LINE, owner())
   heartbeats.stop(LINE)
@@ -174,7 +174,7 @@ test('L1: a link that closes heartbeats no more, and starts from the beginning w
   )
 })
 
-test('L1: a link that is started twice heartbeats once', (t) => {
+test('L1: calling HeartbeatScheduler.start twice for a link does not double its heartbeats', (t) => {
   const { heartbeats, out } = scene()
   heartbeats.start(0, LINE, owner())
   heartbeats.start(0, LINE, owner())
@@ -182,7 +182,7 @@ test('L1: a link that is started twice heartbeats once', (t) => {
   t.is(heartbeatsUntil(heartbeats, out, 1000).length, 1)
 })
 
-test('L1: all links beat together, also one that opened later, and a wake before the time does nothing', (t) => {
+test('L1: all links send their heartbeats on one shared timer, including links that opened later', (t) => {
   const { heartbeats, out } = scene()
   const lines: ConnectionId[] = [connection(1), connection(2), connection(3)]
   heartbeats.start(0, connection(1), owner())
@@ -201,7 +201,7 @@ test('L1: all links beat together, also one that opened later, and a wake before
   t.true(heartbeats.deadline >= first + 500 && heartbeats.deadline <= first + 1000)
 })
 
-test('L1: when the last link has closed, nothing heartbeats', (t) => {
+test('L1: HeartbeatScheduler cancels its timer when the last link closes', (t) => {
   const { heartbeats } = scene()
   heartbeats.start(0, connection(1), owner())
   heartbeats.start(0, connection(2), owner())

@@ -36,7 +36,7 @@ function scene(count: number) {
   return { clients, timers, state, states, toldIn }
 }
 
-test('L27: 10,000 clients are told of a change once, spread over 30 s', (t) => {
+test('L27: 10,000 idle clients are each notified once of a membership change, spread over 30 s', (t) => {
   const { state, toldIn } = scene(10_000)
   t.is(toldIn(5000), 0)
   state.hash = 2
@@ -49,7 +49,7 @@ test('L27: 10,000 clients are told of a change once, spread over 30 s', (t) => {
   t.is(toldIn(60_000), 0)
 })
 
-test('L27: a client that still states an old hash is told again, and one without a hash never', (t) => {
+test('L27: a client with an outdated membership hash is notified again, and one without a hash never', (t) => {
   const { state, states, toldIn } = scene(1)
   states(2, 0)
   state.hash = 2
@@ -60,7 +60,7 @@ test('L27: a client that still states an old hash is told again, and one without
   t.is(toldIn(1000), 0)
 })
 
-test('L27: nothing is left of a client whose session has ended', (t) => {
+test('L27: IdleClientHeartbeats sends nothing to a removed client and keeps no timer for it', (t) => {
   const { clients, timers, state, toldIn } = scene(1)
   clients.remove(connection(1))
   state.hash = 2

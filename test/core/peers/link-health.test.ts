@@ -13,21 +13,21 @@ function silent(hasDirectSockets = false) {
   return { link, life, health, probe: (onlyListens = false) => health.probed(LAST, onlyListens) }
 }
 
-test('an unanswered link is replaced while its peer is heard otherwise, or hangs, but not while it is busy', (t) => {
+test('LinkHealth replaces an unresponsive link if the peer is heard elsewhere or hung, but not if it is busy', (t) => {
   const { health, life } = silent()
   t.deepEqual([health.unanswered(2499), health.unanswered(2500)], ['replace', 'wait'])
   life.isHung = true
   t.is(health.unanswered(20_000), 'replace')
 })
 
-test('L25: with direct sockets, only a recent message of the peer shows that a new link can come up', (t) => {
+test('L25: with direct sockets, LinkHealth replaces an unresponsive link only after a recent message of the peer', (t) => {
   const { health, life } = silent(true)
   t.deepEqual([health.unanswered(1000), health.unanswered(2400)], ['replace', 'wait'])
   life.isHung = true
   t.is(health.unanswered(20_000), 'wait')
 })
 
-test('the link to a hung peer of a secure mesh stays, until the peer shows that it is half-open', (t) => {
+test('in a secure mesh, LinkHealth keeps the link to a hung peer until probes show that it is half-open', (t) => {
   const { health, life, link, probe } = silent()
   link.serverKey = 'key'
   t.deepEqual([health.unanswered(1000), health.unanswered(2400)], ['replace', 'wait'])
@@ -39,7 +39,7 @@ test('the link to a hung peer of a secure mesh stays, until the peer shows that 
   )
 })
 
-test('H7: a link is replaced when its peer greets twice, a probe apart', (t) => {
+test('H7: LinkHealth replaces a silent link after the peer completes the handshake on two probes', (t) => {
   const { health, probe } = silent()
   t.deepEqual(
     [probe(), probe(), health.greeted('bravo'), health.greeted('bravo'), probe(), health.greeted('bravo')],
@@ -48,14 +48,14 @@ test('H7: a link is replaced when its peer greets twice, a probe apart', (t) => 
   t.false(health.isChecking)
 })
 
-test('H7: a client that only listens lets probes pass, until it has work', (t) => {
+test('H7: a client that only subscribes skips 8 probes of a silent link, unless it has pending work', (t) => {
   const { probe } = silent()
   t.is(Array.from({ length: 9 }, () => probe(true)).indexOf('dial'), 8)
   const other = silent()
   t.deepEqual([other.probe(true), other.probe(false)], ['wait', 'dial'])
 })
 
-test('H7: another node, a message of the peer, a closed link and a new connection each undo the evidence', (t) => {
+test('H7: a probe result is discarded if another node answers, a message arrives, or the link closes or reconnects', (t) => {
   const changes = [
     ({ health }) => health.greeted('charlie'),
     ({ life }) => Object.assign(life, { heardAt: 1 }),
@@ -70,13 +70,13 @@ test('H7: another node, a message of the peer, a closed link and a new connectio
   }
 })
 
-test('a peer is quiet after the plain time, also when the detector still waits', (t) => {
+test('LinkHealth.isQuiet is true after 2.5 ticks, even if the failure detector grants a grace period', (t) => {
   const { health, life, probe } = silent()
   life.isSilent = false
   t.deepEqual([health.isQuiet(2499), health.isQuiet(2500), probe()], [false, true, 'wait'])
 })
 
-test('L30: a heartbeat reply is missing only if the peer was heard elsewhere after its round trip', (t) => {
+test('L30: a heartbeat reply is overdue only if the peer was heard on another connection after it was due', (t) => {
   const { health } = silent()
   health.asked(1000, 600)
   health.asked(1900, 600)

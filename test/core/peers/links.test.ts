@@ -56,7 +56,7 @@ function run({ links, out }: Scene, until: number): number[] {
   return hellos
 }
 
-test('S1: a connection that comes up is greeted with Hello', (t) => {
+test('S1: OutboundLinks sends HELLO as soon as a connection comes up', (t) => {
   const { links, link, out } = down()
   t.is(links.deadline, Number.POSITIVE_INFINITY)
   links.up(0, link)
@@ -67,7 +67,7 @@ test('S1: a connection that comes up is greeted with Hello', (t) => {
   t.is(links.deadline, 500)
 })
 
-test('S2: Hello is repeated after 500 ms and later and later, up to 4, and then the link is mute', (t) => {
+test('S2: an unanswered HELLO is sent 4 times with backoff from 500 ms, then link-mute is emitted', (t) => {
   const scene = greeting()
   t.deepEqual(run(scene, 10_000), [500, 1500, 3500])
   t.deepEqual(scene.out.toldKinds(), ['link-mute'])
@@ -78,13 +78,13 @@ test('S2: Hello is repeated after 500 ms and later and later, up to 4, and then 
   t.deepEqual(run(scene, 8600), [8501])
 })
 
-test('S2: a wake before its time does nothing', (t) => {
+test('S2: waking OutboundLinks before its deadline has no effect', (t) => {
   const { links, out } = greeting()
   links.wake(499)
   t.deepEqual([out.sent(), out.told(), links.deadline], [[], [], 500])
 })
 
-test('S3: Welcome opens the link with its run, window and limit', (t) => {
+test('S3: WELCOME opens the link and sets its incarnation, dedupe window and body size limit', (t) => {
   const { links, link, out } = greeting()
   links.welcome(7, link, welcome({ incarnation: incarnation(3), window: 4, maxBodyBytes: 77 }))
   t.is(link.state, 'open')
@@ -94,7 +94,7 @@ test('S3: Welcome opens the link with its run, window and limit', (t) => {
   t.is(links.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('S3: a Welcome of another name, in another version or on a link that is down is ignored', (t) => {
+test('S3: a WELCOME with the wrong name or version, or on a link that is down, is ignored', (t) => {
   const scene = greeting()
   scene.links.welcome(0, scene.link, welcome({ name: 'charlie' }))
   scene.links.welcome(0, scene.link, welcome({ version: 2 }))
@@ -106,7 +106,7 @@ test('S3: a Welcome of another name, in another version or on a link that is dow
   t.deepEqual(scene.out.told(), [])
 })
 
-test('S4: the same Welcome again changes nothing, another one opens the link anew', (t) => {
+test('S4: a duplicate WELCOME is ignored, and one with a new window or incarnation reopens the link', (t) => {
   const { links, link, out } = open()
   links.welcome(1, link, welcome())
   t.deepEqual(out.told(), [])
@@ -117,7 +117,7 @@ test('S4: the same Welcome again changes nothing, another one opens the link ane
   t.is(link.state, 'open')
 })
 
-test('S5: a refused link asks again after 1000 ms, doubling to 30,000', (t) => {
+test('S5: a refused link resends HELLO after 1 s, with exponential backoff up to 30 s', (t) => {
   const scene = greeting()
   const pauses: number[] = []
   let now = 0
@@ -131,7 +131,7 @@ test('S5: a refused link asks again after 1000 ms, doubling to 30,000', (t) => {
   t.deepEqual(pauses, [1000, 2000, 4000, 8000, 16_000, 30_000, 30_000, 30_000])
 })
 
-test('S5: Welcome and a new connection end the series of refusals', (t) => {
+test('S5: a WELCOME or a new connection resets the backoff of a refused link', (t) => {
   for (const end of ['welcome', 'up'] as const) {
     const scene = refused()
     run(scene, 1000)
@@ -146,7 +146,7 @@ test('S5: Welcome and a new connection end the series of refusals', (t) => {
   }
 })
 
-test('S5: a second Refuse in a row, and one on an open link, are ignored', (t) => {
+test('S5: a second REFUSE in a row, and a too-many-sessions REFUSE on an open link, are ignored', (t) => {
   const twice = refused()
   twice.links.refuse(10, twice.link, REFUSE)
   t.is(twice.links.deadline, 1000)
@@ -156,14 +156,14 @@ test('S5: a second Refuse in a row, and one on an open link, are ignored', (t) =
   t.deepEqual([twice.out.told(), late.out.told()], [[], []])
 })
 
-test('M5: an open link ends when an older process claims the name of this node', (t) => {
+test('M5: a REFUSE with name-taken closes an open link', (t) => {
   const { links, link, out } = open()
   links.refuse(10, link, { ...REFUSE, reason: 'name-taken' })
   t.is(link.state, 'refused')
   t.deepEqual(out.toldKinds(), ['link-closed', 'link-refused'])
 })
 
-test('S5: a refused link that is welcomed after all is open', (t) => {
+test('S5: a late WELCOME opens a link that was refused', (t) => {
   const { links, link, out } = refused()
   links.welcome(10, link, welcome())
   t.is(link.state, 'open')
@@ -171,7 +171,7 @@ test('S5: a refused link that is welcomed after all is open', (t) => {
   t.is(links.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('S6: say-hello on an open link closes it and greets again', (t) => {
+test('S6: say-hello on an open link closes it and restarts the handshake', (t) => {
   const scene = open()
   scene.links.sayHello(500, scene.link)
   t.is(scene.link.state, 'greeting')
@@ -181,7 +181,7 @@ test('S6: say-hello on an open link closes it and greets again', (t) => {
   t.deepEqual(run(scene, 1000), [1000])
 })
 
-test('S6: a peer that says Welcome and say-hello in turn is greeted every 500 ms, no faster', (t) => {
+test('S6: a peer that alternates WELCOME and say-hello gets at most one HELLO every 500 ms', (t) => {
   const scene = open()
   let hellos = 0
   for (let now = 1; now <= 10_000; now += 1) {
@@ -206,7 +206,7 @@ test('S6: say-hello on a link that is not open is ignored', (t) => {
   }
 })
 
-test('from each state, down is down, and nothing waits for time', (t) => {
+test("OutboundLinks.down clears the link's session and timer, in every link state", (t) => {
   for (const scene of [down(), greeting(), open(), refused()]) {
     const wasOpen = scene.link.state === 'open'
     scene.links.down(10, scene.link, 'closed')
@@ -217,7 +217,7 @@ test('from each state, down is down, and nothing waits for time', (t) => {
   }
 })
 
-test('from each state, a new connection is greeted', (t) => {
+test('OutboundLinks.up starts a new handshake, in every link state', (t) => {
   for (const scene of [down(), greeting(), open(), refused()]) {
     const wasOpen = scene.link.state === 'open'
     scene.links.up(10, scene.link)

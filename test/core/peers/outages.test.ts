@@ -5,14 +5,14 @@
 import test from 'ava'
 import { LinkOutageStats } from '../../../src/core/peers/outages.ts'
 
-test('a link that has not opened yet has no outage', (t) => {
+test('LinkOutageStats records no outage for a link that has never opened', (t) => {
   const outages = new LinkOutageStats()
   outages.closed(10)
   t.deepEqual(outages.summary(100), { count: 0, longestMs: 0, totalMs: 0 })
   t.is(outages.openMs(100), undefined)
 })
 
-test('outages are counted, with their longest and their sum', (t) => {
+test('LinkOutageStats reports the number of outages, the longest one and their total duration', (t) => {
   const outages = new LinkOutageStats()
   outages.opened(0)
   outages.closed(100)
@@ -23,7 +23,7 @@ test('outages are counted, with their longest and their sum', (t) => {
   t.is(outages.openMs(1000), 790)
 })
 
-test('an outage that goes on counts up to now', (t) => {
+test('LinkOutageStats includes an ongoing outage up to the current time', (t) => {
   const outages = new LinkOutageStats()
   outages.opened(0)
   outages.closed(100)
@@ -33,7 +33,7 @@ test('an outage that goes on counts up to now', (t) => {
   t.deepEqual(outages.summary(500), { count: 1, longestMs: 100, totalMs: 100 })
 })
 
-test('what is told twice counts once', (t) => {
+test('LinkOutageStats ignores a repeated opened() or closed()', (t) => {
   const outages = new LinkOutageStats()
   outages.opened(0)
   outages.opened(50)
@@ -43,7 +43,7 @@ test('what is told twice counts once', (t) => {
   t.deepEqual(outages.summary(200), { count: 1, longestMs: 100, totalMs: 100 })
 })
 
-test('a link that ends with a GOODBYE has no outage, whichever is noticed first', (t) => {
+test('LinkOutageStats records no outage for a link that closes just before or after a GOODBYE', (t) => {
   for (const steps of [
     ['leaving', 'closed'],
     ['closed', 'leaving'],

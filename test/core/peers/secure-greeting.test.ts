@@ -46,7 +46,7 @@ const challengeOf = (callee: PeerAuthenticator, name = 'bravo'): Challenge => {
 const contentOf = (signed: SignedHello | undefined): Hello =>
   readContent(signed?.hello ?? new Uint8Array(0), 0) as Hello
 
-test('J5: the dialer says nothing about itself before the callee has shown the right certificate', (t) => {
+test('J5: the dialer sends its signed HELLO only after the listener has shown a valid certificate', (t) => {
   const { out, links, link } = dialed(bravo)
   t.deepEqual(out.sent(), [{ kind: 'say-hello' }])
   links.challenge(1, link, challengeOf(bravo))
@@ -57,7 +57,7 @@ test('J5: the dialer says nothing about itself before the callee has shown the r
   t.true(link.isProven)
 })
 
-test('J5: a callee with another key, another name or a certificate of somebody else hears no hello', (t) => {
+test('J5: the dialer sends no HELLO to a listener with the wrong key, name or certificate authority', (t) => {
   const charlie = invited(plant, 'charlie')
   const stranger = invited(Authority.create('plant'), 'bravo')
   for (const [callee, challenge, expected] of [
@@ -80,7 +80,7 @@ test('J5: a callee with another key, another name or a certificate of somebody e
   }
 })
 
-test('J5: the sessions admit a signed hello, and refuse one without a signature or from another connection', (t) => {
+test('J5: InboundSessions admits a signed HELLO, and refuses an unsigned or replayed one with not-proven', (t) => {
   const { out, links, link } = dialed(bravo)
   links.challenge(1, link, challengeOf(bravo))
   const [said] = out.sentOf('signed-hello')
@@ -98,7 +98,7 @@ test('J5: the sessions admit a signed hello, and refuse one without a signature 
   t.is(sessions.get(LINE)?.certificate?.name, 'alpha')
 })
 
-test('J6: a revocation ends the session and the link', (t) => {
+test("J6: revoking a peer's certificate closes its inbound session and the outbound link to it", (t) => {
   const authority = Authority.create('plant')
   const [one, other] = [invited(authority, 'alpha'), invited(authority, 'bravo')]
   const { out, links, link } = dialed(bravo)
@@ -126,7 +126,7 @@ test('J6: a revocation ends the session and the link', (t) => {
   t.is(link.problem?.reason, 'revoked')
 })
 
-test('J5: a connection that sends wrong greetings all the time costs one check of signatures a second', (t) => {
+test('J5: a flood of badly signed HELLOs on one connection costs one signature check a second', (t) => {
   const { out, links, link } = dialed(bravo)
   links.challenge(1, link, challengeOf(bravo))
   const [said] = out.sentOf('signed-hello')
@@ -145,7 +145,7 @@ test('J5: a connection that sends wrong greetings all the time costs one check o
   t.is(sessions.get(LINE)?.name, 'alpha')
 })
 
-test('J6: the periodic check visits the sessions only when a certificate has expired', (t) => {
+test('J6: InboundSessions.recheck scans the sessions only when a certificate has expired', (t) => {
   const until = Date.now() + 60_000
   let now = until - 1
   const callee = invited(plant, 'bravo', {}, () => now)

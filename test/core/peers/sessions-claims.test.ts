@@ -5,7 +5,7 @@ import { SESSION_IDLE_MS } from '../../../src/core/peers/sessions.ts'
 import { hello, incarnation } from '../../support/samples.ts'
 import { challenged, NEW, OLD, run, scene, THIRD, told } from '../../support/sessions-scene.ts'
 
-test('S11: another run makes the node ask the old connection, and answers nobody yet', (t) => {
+test('S11: a HELLO for a name in use is held while the existing session is checked with a heartbeat', (t) => {
   const { sessions, out } = challenged()
   const [sent, ...others] = out.sentTo()
   t.is(sent?.to, OLD)
@@ -17,7 +17,7 @@ test('S11: another run makes the node ask the old connection, and answers nobody
   t.is(sessions.deadline, 1100)
 })
 
-test('S11: when the old connection replies, the newcomer is refused', (t) => {
+test('S11: a new claimant of a name is refused with name-taken if the existing session replies', (t) => {
   const { sessions, out } = challenged()
   const old = sessions.get(OLD)
   out.sent()
@@ -36,7 +36,7 @@ test('S11: when the old connection replies, the newcomer is refused', (t) => {
   )
 })
 
-test('S11: messages that the old run sent before it ended do not defend its name', (t) => {
+test('S11: stale messages of the old incarnation do not keep a new one from taking its name', (t) => {
   const { sessions, out } = challenged()
   const old = sessions.get(OLD)
   out.sent()
@@ -50,7 +50,7 @@ test('S11: messages that the old run sent before it ended do not defend its name
   t.is(sessions.get(NEW)?.hello.incarnation, incarnation(2))
 })
 
-test('S11: when the old connection stays silent for 1000 ms, the newcomer takes over', (t) => {
+test('S11: a new incarnation takes over a name if the existing session is silent for 1000 ms', (t) => {
   const { sessions, out } = challenged()
   sessions.wake(1099)
   t.deepEqual(told(out), [])
@@ -62,7 +62,7 @@ test('S11: when the old connection stays silent for 1000 ms, the newcomer takes 
   t.is(sessions.get(NEW)?.hello.incarnation, incarnation(2))
 })
 
-test('S11: when the old connection stays silent, but our link to that run stands, the newcomer is refused', (t) => {
+test('S11: a new incarnation is refused if the old session is silent but the link to the old one is open', (t) => {
   const { sessions, out, linked } = challenged()
   linked.set('bravo', incarnation(1))
   out.told()
@@ -78,14 +78,14 @@ test('S11: when the old connection stays silent, but our link to that run stands
   t.is(sessions.get(NEW)?.name, 'bravo')
 })
 
-test('S11: a link to another run than the old one does not defend a name', (t) => {
+test('S11: an open link to the new incarnation does not reserve the name for the old one', (t) => {
   const { sessions, linked } = challenged()
   linked.set('bravo', incarnation(2))
   sessions.wake(1100)
   t.is(sessions.get(NEW)?.name, 'bravo')
 })
 
-test('S11: when nobody is at the end of the old connection, the newcomer takes over at once', (t) => {
+test('S11: a new incarnation takes over a name as soon as the old connection closes', (t) => {
   const { sessions, out } = challenged()
   sessions.gone(150, OLD)
   t.deepEqual(told(out), [
@@ -95,7 +95,7 @@ test('S11: when nobody is at the end of the old connection, the newcomer takes o
   t.is(sessions.deadline, 150 + SESSION_IDLE_MS)
 })
 
-test('S11: a run without a session keeps its name while our link to it stands', (t) => {
+test('S11: an incarnation without an inbound session keeps its name while the outbound link to it is open', (t) => {
   const { sessions, out, linked } = scene()
   linked.set('bravo', incarnation(1))
   sessions.hello(0, NEW, run(2))
@@ -114,7 +114,7 @@ test('S11: a run without a session keeps its name while our link to it stands', 
   t.deepEqual(told(out), [['session-opened', THIRD]], 'that run itself')
 })
 
-test('S11: a run whose session ends keeps its name while our link to it stands, and no longer', (t) => {
+test('S11: an incarnation whose session has ended loses its name when the outbound link to it closes too', (t) => {
   const { sessions, out, linked } = challenged()
   out.told()
   linked.set('bravo', incarnation(1))
@@ -129,7 +129,7 @@ test('S11: a run whose session ends keeps its name while our link to it stands, 
   t.is(sessions.deadline, 200 + SESSION_IDLE_MS)
 })
 
-test('S11: a link that ended unseen does not defend a name, and the end of one no session', (t) => {
+test('S11: a link that closed unnoticed does not reserve a name, and closing a link does not end a session', (t) => {
   const { sessions, out, linked } = scene()
   linked.set('bravo', incarnation(1))
   sessions.hello(0, NEW, run(2))
@@ -141,7 +141,7 @@ test('S11: a link that ended unseen does not defend a name, and the end of one n
   t.deepEqual(told(out), [])
 })
 
-test('S11: a link defends no client, and not against the run that it leads to', (t) => {
+test('S11: an open link does not delay the HELLO of a client, or of the incarnation that it leads to', (t) => {
   const { sessions, out, linked } = scene()
   linked.set('x', incarnation(1)).set('bravo', incarnation(2))
   sessions.hello(0, NEW, hello({ role: 'client', name: 'x', incarnation: incarnation(7) }))
@@ -152,7 +152,7 @@ test('S11: a link defends no client, and not against the run that it leads to', 
   ])
 })
 
-test('S11: a newcomer that goes away leaves the old session alone', (t) => {
+test('S11: the existing session stays open if a new claimant of its name disconnects', (t) => {
   const { sessions, out } = challenged()
   sessions.gone(150, NEW)
   sessions.wake(2000)
@@ -161,7 +161,7 @@ test('S11: a newcomer that goes away leaves the old session alone', (t) => {
   t.is(sessions.deadline, SESSION_IDLE_MS)
 })
 
-test('S11: of several newcomers, the first takes over and the next must challenge it', (t) => {
+test('S11: the first of several claimants takes over a name, and the next is checked against it', (t) => {
   for (const way of ['gone', 'silence'] as const) {
     const { sessions, out } = challenged()
     sessions.hello(100, THIRD, run(3))
@@ -191,7 +191,7 @@ test('S11: of several newcomers, the first takes over and the next must challeng
   }
 })
 
-test('S11: an old run that comes back on a third connection defends its name', (t) => {
+test('S11: the old incarnation keeps its name if it reconnects while a new one claims it', (t) => {
   const { sessions, out } = challenged()
   sessions.hello(200, THIRD, run(1))
   t.is(sessions.get(THIRD)?.hello.incarnation, incarnation(1))
@@ -208,7 +208,7 @@ test('S11: an old run that comes back on a third connection defends its name', (
   t.is(sessions.get(THIRD)?.hello.incarnation, incarnation(1))
 })
 
-test('S11: replies of others do not defend a name', (t) => {
+test('S11: a heartbeat reply from an unrelated session does not decide a name conflict', (t) => {
   const { sessions, out } = challenged()
   sessions.hello(200, THIRD, hello({ role: 'client', name: 'x' }))
   out.sent()
@@ -217,7 +217,7 @@ test('S11: replies of others do not defend a name', (t) => {
   t.deepEqual(out.sent(), [])
 })
 
-test('S11: an older run gets the name by repeating its own Hello, and not by any other', (t) => {
+test('S11: an older incarnation wins a name conflict only by repeating the same HELLO', (t) => {
   for (const [second, ownerAfter] of [
     [run(1), NEW],
     [run(2), OLD],

@@ -8,7 +8,7 @@ import type { Hello } from '../../../src/core/wire/messages.ts'
 import { connection, hello, incarnation } from '../../support/samples.ts'
 import { challenged, NEW, OLD, run, scene, THIRD, told } from '../../support/sessions-scene.ts'
 
-test('S8: a Hello that is not taken is refused, and leaves nothing behind', (t) => {
+test('S8: a HELLO from another network is refused, and leaves no session or timer', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, hello({ network: 'other' }))
   t.deepEqual(
@@ -20,7 +20,7 @@ test('S8: a Hello that is not taken is refused, and leaves nothing behind', (t) 
   t.is(sessions.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('S9: a Hello that is taken begins a session, and the same again is told again', (t) => {
+test('S9: a valid HELLO opens a session, and a duplicate repeats the event without a second session', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   t.is(sessions.get(OLD)?.name, 'bravo')
@@ -32,7 +32,7 @@ test('S9: a Hello that is taken begins a session, and the same again is told aga
   t.is(sessions.size, 1)
 })
 
-test('S9: a Hello of another run or name on a session is malformed', (t) => {
+test('S9: a HELLO with another incarnation, role or name on an open session is refused as malformed', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   out.told()
@@ -46,7 +46,7 @@ test('S9: a Hello of another run or name on a session is malformed', (t) => {
   t.is(sessions.get(OLD)?.hello.incarnation, incarnation(1))
 })
 
-test('S10: the same run on another connection takes over', (t) => {
+test('S10: a HELLO of the same incarnation on a new connection replaces its old session', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   sessions.hello(1, NEW, run(1))
@@ -59,7 +59,7 @@ test('S10: the same run on another connection takes over', (t) => {
   t.is(sessions.size, 1)
 })
 
-test('S10: the search of a node is answered, and its session stays', (t) => {
+test("S10: a node's discovery HELLO, without an expected name, is answered and keeps its existing session", (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   sessions.hello(1, NEW, hello({ expects: '' }))
@@ -77,7 +77,7 @@ test("S10: a client's Hello without an expected name replaces its session", (t) 
   t.deepEqual([sessions.get(OLD), sessions.get(NEW)?.name], [undefined, 'script'])
 })
 
-test('S8: a client does not take the name of a member, whether that is here or not', (t) => {
+test("S8: a client's HELLO with the name of a member is refused", (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   sessions.hello(1, NEW, hello({ role: 'client', incarnation: incarnation(7) }))
@@ -88,7 +88,7 @@ test('S8: a client does not take the name of a member, whether that is here or n
   t.is(sessions.size, 1)
 })
 
-test('above 16,384 clients a Hello of a client is refused, a member is taken, and a place that is left is given away', (t) => {
+test('beyond 16,384 clients, a client is refused with too-many-sessions, but a member is still admitted', (t) => {
   const { sessions, out } = scene()
   const client = (number: number): Hello => hello({ role: 'client', name: `client-${number}` })
   for (let number = 1; number <= MAX_CLIENTS; number += 1)
@@ -107,7 +107,7 @@ test('above 16,384 clients a Hello of a client is refused, a member is taken, an
   t.is(sessions.size, 16_385)
 })
 
-test('clients leave file descriptors for the program and for each member, and the refusal names the cure', (t) => {
+test('clients are refused before file descriptors run out, with a message that suggests ulimit -n', (t) => {
   let limit = 1024
   const { sessions, out } = scene({ descriptorLimit: () => limit })
   const greet = (number: number): void =>
@@ -123,7 +123,7 @@ test('clients leave file descriptors for the program and for each member, and th
   t.is(sessions.size, 970)
 })
 
-test('Hellos of clients that wait leave room for those of members', (t) => {
+test('client HELLOs that wait on a name conflict cannot fill the slots reserved for members', (t) => {
   const { sessions, out } = scene()
   const client = (number: number): Hello =>
     hello({ role: 'client', name: 'x', incarnation: incarnation(number) })
@@ -137,7 +137,7 @@ test('Hellos of clients that wait leave room for those of members', (t) => {
   t.is(out.sentOf('refuse').length, 0)
 })
 
-test('above 256 Hellos that wait for a challenge, further ones are refused', (t) => {
+test('a HELLO is refused with too-many-sessions while 256 others wait on a name conflict', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   for (let number = 2; number <= 257; number += 1) sessions.hello(0, connection(number), run(number))
@@ -149,7 +149,7 @@ test('above 256 Hellos that wait for a challenge, further ones are refused', (t)
   )
 })
 
-test('S14: a session that is not heard for 30 s ends, one that is heard stays', (t) => {
+test('S14: a session is closed after 30 s without a message, and each message extends it', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   sessions.hello(0, NEW, hello({ role: 'client', name: 'x' }))
@@ -166,7 +166,7 @@ test('S14: a session that is not heard for 30 s ends, one that is heard stays', 
   t.is(sessions.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('S14: a session that said goodbye ends after 2 s without a word, and lives while it speaks', (t) => {
+test('S14: after GOODBYE, a session is closed 2 s after its last message', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   const session = sessions.get(OLD) as InboundSession
@@ -181,7 +181,7 @@ test('S14: a session that said goodbye ends after 2 s without a word, and lives 
   t.deepEqual(told(out).at(-1), ['session-closed', OLD])
 })
 
-test('S14: a connection that is gone ends its session once', (t) => {
+test('S14: session-closed is emitted once, even if the disconnect is reported twice', (t) => {
   const { sessions, out } = scene()
   sessions.hello(0, OLD, run(1))
   out.told()
@@ -192,7 +192,7 @@ test('S14: a connection that is gone ends its session once', (t) => {
   t.is(sessions.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('X2: while it closes, a Hello is refused, also one that waited, but not one that is repeated', (t) => {
+test('X2: while draining, new and waiting HELLOs are refused, but not a duplicate on an open session', (t) => {
   const { sessions, out } = challenged()
   out.sent()
   sessions.drain()

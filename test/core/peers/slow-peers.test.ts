@@ -20,7 +20,7 @@ function scene(peerAt: () => string | undefined) {
   return { peers, events }
 }
 
-test('L19: a slow period is reported when it begins and when it is over', (t) => {
+test("L19: peer-slow is emitted once when a peer's send queue backs up, and once when it recovers", (t) => {
   const { peers, events } = scene(() => 'bravo')
   peers.check(SLOW_MS - 1, [queue(1, 0)])
   t.deepEqual(events, [])
@@ -37,13 +37,13 @@ test('L19: a slow period is reported when it begins and when it is over', (t) =>
   t.deepEqual(events, [])
 })
 
-test('L19: a party that has not greeted yet is not reported', (t) => {
+test('L19: peer-slow is not emitted for a connection that has not completed the handshake', (t) => {
   const { peers, events } = scene(() => undefined)
   peers.check(SLOW_MS, [queue(1, 0)])
   t.deepEqual(events, [])
 })
 
-test('L19: a frame that has waited only for a stall of this process makes no peer slow', (t) => {
+test('L19: peer-slow is not emitted for a frame that was delayed only by a local event loop stall', (t) => {
   const { peers, events } = scene(() => 'bravo')
   peers.check(0, [])
   peers.check(3000, [queue(1, 10)])

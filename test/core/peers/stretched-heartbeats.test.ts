@@ -43,7 +43,7 @@ function crowd(size, isOld = false) {
   return { seen, run }
 }
 
-test('L29: a node that falls behind stretches the tick of a crowd for a minute', (t) => {
+test('L29: a lagging node with 4,000 idle clients temporarily lengthens their heartbeat interval tenfold', (t) => {
   const { run } = crowd(4000)
   t.true(run(40_000).toClient > 40)
   const { toClient, toNode, expectedMs } = run(40_000, 1500)
@@ -52,7 +52,7 @@ test('L29: a node that falls behind stretches the tick of a crowd for a minute',
   t.is(run(40_000).expectedMs, TICK_MS)
 })
 
-test('L29: a few clients, and a client that calls, keep the usual tick', (t) => {
+test('L29: the heartbeat interval is not lengthened with only 700 clients, or for a client that makes calls', (t) => {
   t.is(crowd(700).run(20_000, 1500).expectedMs, TICK_MS)
   const { seen, run } = crowd(4000)
   run(3000, 1500)
@@ -60,6 +60,6 @@ test('L29: a few clients, and a client that calls, keep the usual tick', (t) => 
   t.is(run(1100).expectedMs, TICK_MS)
 })
 
-test('L29: a client that ignores a stretched tick gets usual heartbeats again', (t) => {
+test('L29: an older client that ignores a longer heartbeat interval gets normal heartbeats again', (t) => {
   t.true(crowd(4000, true).run(35_000, 1500).toNode < 20)
 })

@@ -16,11 +16,11 @@ import {
 
 const times = suspicionTimes(1000)
 
-test('L4, L14: the thresholds are 2.5, 3 and 20 ticks', (t) => {
+test('L4, L14: the suspect, dead and hung thresholds are 2.5, 3 and 20 ticks', (t) => {
   t.like(suspicionTimes(500), { suspectMs: 1250, deadMs: 1500, hungMs: 10_000 })
 })
 
-test('L4: the table of verdicts, each cell at its first and its last millisecond', (t) => {
+test('L4: assessPeer returns the right state at the boundaries of each silence range, for each link state', (t) => {
   const table: [link: string, quiets: number[], verdict: Assessment][] = [
     ['up', [0, 2499], 'alive'],
     ['up', [2500, 2999, 3000, 19_999], 'busy'],
@@ -42,7 +42,7 @@ test('L4: the table of verdicts, each cell at its first and its last millisecond
   }
 })
 
-test('L4: a verdict does not change before its review, and each change has one', (t) => {
+test('L4: reviewAt returns the exact time at which the result of assessPeer next changes', (t) => {
   for (const linkIsUp of [true, false]) {
     for (const isRefused of [true, false]) {
       for (const isCutOff of [true, false]) {
@@ -60,7 +60,7 @@ test('L4: a verdict does not change before its review, and each change has one',
   }
 })
 
-test('L21: silence counts less by four times the delay of turns, from a tenth of a tick on, by 3000 ms at the most', (t) => {
+test('L21: graceOf is four times the event loop lag beyond a threshold, and at most 3000 ms', (t) => {
   t.deepEqual(
     [0, 200, 300, 600, 950, 951, 60_000].map((delayMs) => graceOf(delayMs, times)),
     [0, 0, 400, 1600, 3000, 3000, 3000],
@@ -68,7 +68,7 @@ test('L21: silence counts less by four times the delay of turns, from a tenth of
   t.is(graceOf(30, suspicionTimes(100)), 40)
 })
 
-test('L17: a peer is asked for after 2.1 ticks, and again after each tick, 250 ms at least', (t) => {
+test('L17: nextProbeAt schedules a probe after 2.1 ticks of silence, then every tick, at least 250 ms apart', (t) => {
   t.is(nextProbeAt(100, Number.NEGATIVE_INFINITY, times), 2200)
   t.is(nextProbeAt(100, 2200, times), 3200)
   t.is(nextProbeAt(9000, 2200, times), 11_100, 'it was heard in between')

@@ -75,7 +75,7 @@ for (const [patience, options] of [
   })
 }
 
-test('L23: a silent receiver is not dead while the probes wait behind an upload', async (t) => {
+test('L23: a silent receiver is not marked dead while probes are queued behind an upload', async (t) => {
   const { sim, news, upload, fillQueue, loseAll } = await startUpload(t)
   await fillQueue()
   await loseAll('hub', 2500)
@@ -83,7 +83,7 @@ test('L23: a silent receiver is not dead while the probes wait behind an upload'
   t.deepEqual(news, [])
 })
 
-test('L30: short calls to a third member cost no link while they wait behind an upload', async (t) => {
+test('L30: short calls to a third member that time out behind an upload do not reset its link for 8 s', async (t) => {
   const { sim, news, callOften } = await startUpload(t, ['edge', 'hub', 'third'])
   // A loss of messages looks like an endless queue, but no probe fails.
   sim.setFaults({ loss: 1 }, { from: 'edge', to: 'third' })
@@ -94,14 +94,14 @@ test('L30: short calls to a third member cost no link while they wait behind an 
   t.is(news[0], 'edge: link:reset third', 'the excuse ends after 8 s')
 })
 
-test('L23: a receiver that vanishes during an upload is dead at most 8 s later than without one', async (t) => {
+test('L23: an upload delays marking its vanished receiver as dead by at most 8 s', async (t) => {
   const { sim, news } = await startUpload(t)
   sim.partition(['edge'], ['hub'])
   await sim.run(1500 + 8000)
   t.true(news.includes('edge: peer:dead hub'))
 })
 
-test('L30: a link is replaced at once during an upload if the receiver has had to reconnect', async (t) => {
+test('L30: an upload does not delay the reset of a link whose receiver had to reconnect', async (t) => {
   const { sim, news, callOften } = await startUpload(t)
   for (const name of ['edge', 'hub']) sim.forgetConnections(name)
   callOften('edge', 'hub', {}, 6000)

@@ -19,14 +19,14 @@ function highest(bounds: number[]): Random {
   }
 }
 
-test('the longest pause doubles from 50 ms with each attempt, to 1000 ms', (t) => {
+test('the upper bound of backoffMs doubles with each attempt, from 50 ms up to 1000 ms', (t) => {
   const bounds: number[] = []
   const random = highest(bounds)
   const pauses = [1, 2, 3, 4, 5, 6, 7, 100, 100_000].map((attempt) => backoffMs(attempt, random, options))
   t.deepEqual(pauses, [50, 100, 200, 400, 800, 1000, 1000, 1000, 1000])
 })
 
-test('a pause is uniform between 0 and its longest', (t) => {
+test('backoffMs is uniformly distributed between 0 and its upper bound', (t) => {
   const random = seededRandom(7)
   const counts = [0, 0, 0, 0]
   for (let round = 0; round < 20_000; round += 1) {

@@ -11,11 +11,11 @@ function takeAll(budget: RetryBudget): number {
   return taken
 }
 
-test('a fresh budget has 3 retries', (t) => {
+test('a new RetryBudget allows 3 retries', (t) => {
   t.is(takeAll(new RetryBudget()), 3)
 })
 
-test('neither requests nor answers fill it above 3', (t) => {
+test('RetryBudget never holds more than 3 retries, however many requests and replies there are', (t) => {
   const budget = new RetryBudget()
   for (let count = 0; count < 100; count += 1) {
     budget.offered()
@@ -24,14 +24,14 @@ test('neither requests nor answers fill it above 3', (t) => {
   t.is(takeAll(budget), 3)
 })
 
-test('an answer earns one retry', (t) => {
+test('each reply adds one retry to an empty RetryBudget', (t) => {
   const budget = new RetryBudget()
   takeAll(budget)
   budget.answered()
   t.is(takeAll(budget), 1)
 })
 
-test('without answers, retries stay below a tenth of the requests', (t) => {
+test('without replies, RetryBudget limits retries to 9% of the requests plus 3', (t) => {
   const budget = new RetryBudget()
   let taken = 0
   for (let count = 1; count <= 1000; count += 1) {

@@ -51,7 +51,7 @@ function onlyRequest(out: Recorder<CallerEvent | OperationOutcome>): Request {
   return sent[0]
 }
 
-test('a request waits for the link, is sent when it opens, and has all its attempts then', (t) => {
+test('a request waits for its link to open without using up an attempt', (t) => {
   const { caller, out } = closed()
   caller.start(0, 'bravo', order())
   run(caller, 3000)
@@ -63,14 +63,14 @@ test('a request waits for the link, is sent when it opens, and has all its attem
   t.deepEqual(out.toldKinds(), ['done'])
 })
 
-test('when the link never opens, nothing left: not sent', (t) => {
+test('a request fails with not-sent if its link never opens', (t) => {
   const { caller, out } = closed()
   caller.start(0, 'bravo', order())
   run(caller, 60_000)
   t.deepEqual(failures(out), ['not-sent'])
 })
 
-test('the first copy on a new connection outlives its attempt, so that a stall does not drop it', (t) => {
+test("a request's first copy on a connection expires at the deadline, and a retry at its attempt timeout", (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   caller.linkClosed(100, 'bravo')
@@ -81,7 +81,7 @@ test('the first copy on a new connection outlives its attempt, so that a stall d
   t.true(duplicate.expiresAt <= 7500, 'a duplicate on the same connection ends with its attempt')
 })
 
-test('waiting costs no budget', (t) => {
+test('requests that wait for their link do not use the retry budget', (t) => {
   const { caller, out } = closed()
   for (let count = 0; count < 20; count += 1) caller.start(0, 'bravo', order({ deadlineAt: 60_000 }))
   run(caller, 8000)
@@ -89,7 +89,7 @@ test('waiting costs no budget', (t) => {
   t.is(out.sentOf('request').length, 20)
 })
 
-test('an attempt without a sign of life throws the link away, once for all requests', (t) => {
+test('50 attempts that time out on a silent link cause only one link-lifeless event', (t) => {
   const { caller, out } = open()
   for (let count = 0; count < 50; count += 1) caller.start(0, 'bravo', order())
   run(caller, 2500)
@@ -99,14 +99,14 @@ test('an attempt without a sign of life throws the link away, once for all reque
   )
 })
 
-test('a request whose only attempt ends with its deadline shows a lifeless link, too', (t) => {
+test("link-lifeless is also emitted if a request's only attempt ends at its deadline", (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ timeoutMs: 2500, deadlineAt: 2500 }))
   run(caller, 2500)
   t.is(out.toldOf('link-lifeless').length, 1)
 })
 
-test('anything that was heard since the attempt left keeps the link', (t) => {
+test('link-lifeless is not emitted if any message has arrived since the attempt was sent', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   caller.heard(1, 'bravo')
@@ -114,7 +114,7 @@ test('anything that was heard since the attempt left keeps the link', (t) => {
   t.deepEqual(out.toldOf('link-lifeless'), [])
 })
 
-test('silence that is shorter than 2.5 ticks proves nothing', (t) => {
+test('short attempts cause link-lifeless only after the link has been silent for 2.5 ticks', (t) => {
   const { caller, out } = open()
   caller.heard(900, 'bravo')
   caller.start(1000, 'bravo', order({ timeoutMs: 100, retries: 20, deadlineAt: 10_000 }))
@@ -124,7 +124,7 @@ test('silence that is shorter than 2.5 ticks proves nothing', (t) => {
   t.is(out.toldOf('link-lifeless').length, 1, 'but many short attempts together do')
 })
 
-test('a request that waits for the link throws nothing away', (t) => {
+test('a request that waits for a closed link does not cause link-lifeless', (t) => {
   const { caller, out } = open()
   caller.linkClosed(0, 'bravo')
   caller.start(0, 'bravo', order())
@@ -132,7 +132,7 @@ test('a request that waits for the link throws nothing away', (t) => {
   t.deepEqual(out.toldKinds(), [])
 })
 
-test('R16: a request that left fails when its callee has restarted, at once and in each phase', (t) => {
+test('R16: a sent request fails with "restarted" when its callee restarts, in every phase of its retries', (t) => {
   const asked = open()
   asked.caller.start(0, 'bravo', order())
   asked.caller.linkClosed(0, 'bravo')
@@ -156,7 +156,7 @@ test('R16: a request that left fails when its callee has restarted, at once and 
   t.is(waiting.caller.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('R16: another window of the same run is as good as a restart', (t) => {
+test('R16: a sent request fails with "restarted" if the callee has lost its dedupe window', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   caller.linkClosed(0, 'bravo')
@@ -164,7 +164,7 @@ test('R16: another window of the same run is as good as a restart', (t) => {
   t.deepEqual(failures(out), ['restarted'])
 })
 
-test('R16: an idempotent request is not asked again of the same run with another window', (t) => {
+test('R16: an idempotent request is not resent to the same incarnation if that has lost its dedupe window', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ idempotent: true }))
   caller.linkClosed(0, 'bravo')
@@ -174,7 +174,7 @@ test('R16: an idempotent request is not asked again of the same run with another
   t.deepEqual(out.sent(), [])
 })
 
-test('R16: an idempotent request is asked again of the new run', (t) => {
+test("R16: an idempotent request is resent to the callee's new incarnation", (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ idempotent: true }))
   caller.linkClosed(0, 'bravo')
@@ -186,7 +186,7 @@ test('R16: an idempotent request is asked again of the new run', (t) => {
   t.deepEqual(out.toldKinds(), ['done'])
 })
 
-test('R16: an idempotent request in its pause waits for the end of it', (t) => {
+test('R16: after the callee restarts, an idempotent request in backoff is resent only when the backoff ends', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ idempotent: true }))
   run(caller, 2500)
@@ -197,7 +197,7 @@ test('R16: an idempotent request in its pause waits for the end of it', (t) => {
   t.is(onlyRequest(out).attempt, 2)
 })
 
-test('R16: what left is asked again when the same run is met on a new connection, without budget', (t) => {
+test('R16: pending requests are resent after a reconnect to the same incarnation, without using the retry budget', (t) => {
   const { caller, out } = open()
   for (let count = 0; count < 20; count += 1) caller.start(0, 'bravo', order())
   caller.linkClosed(0, 'bravo')
@@ -211,7 +211,7 @@ test('R16: what left is asked again when the same run is met on a new connection
   t.is(out.sentOf('request').length, 3, 'the budget was not touched')
 })
 
-test('R16: of what is in its pause, nothing is asked before the pause is over', (t) => {
+test('R16: after a reconnect, a request in backoff is resent only when the backoff ends', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   run(caller, 2500)
@@ -223,7 +223,7 @@ test('R16: of what is in its pause, nothing is asked before the pause is over', 
   t.is(onlyRequest(out).attempt, 2)
 })
 
-test('R16: of what was handed back and never left, the new run is asked', (t) => {
+test("R16: a request that the transport returned as unsent is sent to the callee's new incarnation", (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   const sent = onlyRequest(out)
@@ -234,7 +234,7 @@ test('R16: of what was handed back and never left, the new run is asked', (t) =>
   t.deepEqual(failures(out), [])
 })
 
-test('what is handed back after the link is open again has left as another copy', (t) => {
+test('a request that was resent after a reconnect still counts as sent if its first copy is returned unsent', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   const sent = onlyRequest(out)
@@ -248,7 +248,7 @@ test('what is handed back after the link is open again has left as another copy'
   t.deepEqual(failures(out), ['restarted'], 'the second copy did leave')
 })
 
-test('what comes back from an earlier attempt starts nothing anew', (t) => {
+test('an unsent copy of an earlier attempt causes no resend, and the request still counts as sent', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   const first = onlyRequest(out)
@@ -261,7 +261,7 @@ test('what comes back from an earlier attempt starts nothing anew', (t) => {
   t.deepEqual(failures(out), ['restarted'], 'the second attempt did leave')
 })
 
-test('a request whose every copy came back is not sent, though it was tried', (t) => {
+test('a request fails with not-sent if all its attempts expired in the send queue', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ timeoutMs: 100, retries: 1 }))
   caller.unsent(100, 'bravo', onlyRequest(out), 'expired')
@@ -271,7 +271,7 @@ test('a request whose every copy came back is not sent, though it was tried', (t
   t.deepEqual(failures(out), ['not-sent'])
 })
 
-test('an expired copy of an earlier attempt does not hide that another left', (t) => {
+test('a request fails with timeout, not with not-sent, if only its first attempt expired in the send queue', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ timeoutMs: 100, retries: 1 }))
   const first = onlyRequest(out)
@@ -281,7 +281,7 @@ test('an expired copy of an earlier attempt does not hide that another left', (t
   t.deepEqual(failures(out), ['timeout'])
 })
 
-test('what comes back after the request has settled changes nothing', (t) => {
+test('RpcCaller.unsent has no effect on a request that has already settled', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   const sent = onlyRequest(out)
@@ -291,7 +291,7 @@ test('what comes back after the request has settled changes nothing', (t) => {
   t.deepEqual([out.sent(), out.told()], [[], []])
 })
 
-test('a request that is taken back while the link is down is not told, and not sent later', (t) => {
+test('a request canceled while its link is down sends no CANCEL, and is not resent after the reconnect', (t) => {
   const { caller, out } = open()
   const ask = caller.start(0, 'bravo', order())
   caller.linkClosed(0, 'bravo')
@@ -302,7 +302,7 @@ test('a request that is taken back while the link is down is not told, and not s
   t.deepEqual(failures(out), ['aborted'])
 })
 
-test('X5: of a callee that says goodbye, only what it has accepted is still awaited', (t) => {
+test('X5: after a GOODBYE, the requests that the callee accepted stay pending, and the others are rejected', (t) => {
   const { caller, out } = open()
   for (let count = 0; count < 3; count += 1) caller.start(0, 'bravo', order())
   caller.peerDown(10, 'bravo', { state: 'left', since: 10, text: 'it said goodbye' })
@@ -312,7 +312,7 @@ test('X5: of a callee that says goodbye, only what it has accepted is still awai
   t.deepEqual(failures(out), ['down'])
 })
 
-test('X5: after a goodbye, an unanswered idempotent request waits for a restart unless whenDown is fail', (t) => {
+test('X5: after a GOODBYE, an unanswered idempotent request waits for a restart unless whenDown is "fail"', (t) => {
   const goodbye = (caller) => caller.peerDown(10, 'bravo', { state: 'left', since: 10, text: 'it left' })
   const close = (caller) => caller.linkClosed(10, 'bravo')
   // The GOODBYE may arrive on the inbound connection, after the link has closed.
@@ -332,7 +332,7 @@ test('X5: after a goodbye, an unanswered idempotent request waits for a restart 
   }
 })
 
-test('R16: an idempotent request that goes to another incarnation may have run before', (t) => {
+test('R16: resending an idempotent request to a new incarnation increments its earlierRuns', (t) => {
   const { caller } = open()
   const request = caller.start(0, 'bravo', order({ idempotent: true }))
   t.is(request.earlierRuns, 0)
@@ -341,7 +341,7 @@ test('R16: an idempotent request that goes to another incarnation may have run b
   t.is(request.earlierRuns, 1)
 })
 
-test('X5: a goodbye that overtakes its welcome says nothing of what an earlier incarnation has accepted', (t) => {
+test('X5: a GOODBYE that arrives before its WELCOME does not reject requests sent to an earlier incarnation', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   caller.linkClosed(10, 'bravo')
@@ -351,7 +351,7 @@ test('X5: a goodbye that overtakes its welcome says nothing of what an earlier i
   t.deepEqual(failures(out), ['restarted'])
 })
 
-test('X6: nothing new leaves for a callee that said goodbye, and what waits for it is given up later', (t) => {
+test('X6: a new request to a callee that has left is held, and fails with "down" if the callee does not return', (t) => {
   const { caller, out } = open()
   caller.peerDown(10, 'bravo', { state: 'left', since: 10, text: 'it said goodbye' })
   caller.start(20, 'bravo', order({ deadlineAt: 20_000 }))
@@ -362,7 +362,7 @@ test('X6: nothing new leaves for a callee that said goodbye, and what waits for 
   t.deepEqual(failures(out), ['down'], 'later ones fail at once')
 })
 
-test('a request that does not wait for a dead callee fails at once, one that waits leaves when it is back', (t) => {
+test('a request to a dead callee fails immediately with whenDown: "fail", and otherwise waits for its return', (t) => {
   const { caller, out } = open()
   caller.linkClosed(0, 'bravo')
   caller.start(0, 'bravo', order({ whenDown: 'fail' }))
@@ -375,7 +375,7 @@ test('a request that does not wait for a dead callee fails at once, one that wai
   t.is(out.sentOf('request').length, 1)
 })
 
-test('E5: after an admission, only the goodbye proves that a request has not run', (t) => {
+test('E5: a resent request that is rejected as closing goes to the next incarnation only if GOODBYE shows it never ran', (t) => {
   const { caller, out } = open()
   for (const sequence of [1, 2]) {
     const operation = caller.start(0, 'bravo', order({ awaitsRestart: () => true }))

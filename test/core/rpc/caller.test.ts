@@ -55,7 +55,7 @@ test('R1: requests to a callee are numbered from 1, and a retry keeps its number
   t.is(out.toldOf('request-retried').length, 2)
 })
 
-test('R1: each callee has numbers of its own', (t) => {
+test('R1: RpcCaller keeps separate sequence numbers for each callee', (t) => {
   const { caller, out } = open({ bravo: callee('bravo'), charlie: callee('charlie', 2) })
   caller.linkOpened(0, 'charlie', SESSION)
   caller.start(0, 'bravo', order())
@@ -69,7 +69,7 @@ test('R1: each callee has numbers of its own', (t) => {
   )
 })
 
-test('R2: while few requests wait, the floor is the oldest of them', (t) => {
+test('R2: with few pending requests, the floor field of a request is the oldest pending sequence number', (t) => {
   const { caller, out } = open()
   const floors: number[] = []
   for (let sequence = 1; sequence <= 200; sequence += 1) {
@@ -83,7 +83,7 @@ test('R2: while few requests wait, the floor is the oldest of them', (t) => {
   t.is(floors[199], 199, 'number 199 waited when 200 was made')
 })
 
-test('R2: while many wait, the floor is never above the oldest, and follows it at the latest after 64', (t) => {
+test('R2: with many pending requests, the floor field trails the oldest pending sequence number by at most 64', (t) => {
   const { caller, out } = open()
   const waiting = 100
   for (let sequence = 1; sequence <= 500; sequence += 1) {
@@ -96,7 +96,7 @@ test('R2: while many wait, the floor is never above the oldest, and follows it a
   }
 })
 
-test('attempts end after their timeout, and the next begins after a pause', (t) => {
+test('RpcCaller retries a request after each attempt timeout, with exponential backoff', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ timeoutMs: 1000, deadlineAt: 60_000 }))
   const seen: number[][] = []
@@ -114,7 +114,7 @@ test('attempts end after their timeout, and the next begins after a pause', (t) 
   t.is(caller.pendingCount, 0)
 })
 
-test('the last attempt that passes is a timeout', (t) => {
+test('a request fails with timeout when its last attempt times out', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ timeoutMs: 1000, retries: 0, deadlineAt: 60_000 }))
   run(caller, 999)
@@ -126,7 +126,7 @@ test('the last attempt that passes is a timeout', (t) => {
   )
 })
 
-test('the deadline ends a request in the middle of an attempt and of a pause', (t) => {
+test('a request fails at its deadline, even during an attempt or a backoff', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ timeoutMs: 1000, deadlineAt: 700 }))
   caller.start(0, 'bravo', order({ timeoutMs: 1000, deadlineAt: 1020 }))
@@ -137,7 +137,7 @@ test('the deadline ends a request in the middle of an attempt and of a pause', (
   )
 })
 
-test('what is asked with a deadline that has passed settles at the next wake', (t) => {
+test('a request whose deadline has already passed fails with timeout at the next timer wakeup', (t) => {
   const { caller, out } = open()
   caller.start(500, 'bravo', order({ deadlineAt: 400 }))
   t.is(caller.deadline, 400)
@@ -148,7 +148,7 @@ test('what is asked with a deadline that has passed settles at the next wake', (
   )
 })
 
-test('requests to a callee that never answers cost 1.09 times their number and 3', (t) => {
+test('the retry budget limits n requests to an unresponsive callee to 1.09 n + 3 transmissions', (t) => {
   const { caller, out } = open()
   let sent = 0
   for (let count = 1; count <= 300; count += 1) {
@@ -163,7 +163,7 @@ test('requests to a callee that never answers cost 1.09 times their number and 3
   t.true(sent > 300, 'the budget is used')
 })
 
-test('an attempt without budget passes without a request, and the answer to the first still counts', (t) => {
+test('a retry is skipped if the retry budget is empty, and a late reply still completes the request', (t) => {
   const { caller, out } = open()
   for (let count = 0; count < 4; count += 1) caller.start(0, 'bravo', order({ deadlineAt: 60_000 }))
   out.sent()
@@ -178,7 +178,7 @@ test('an attempt without budget passes without a request, and the answer to the 
   )
 })
 
-test('every answer earns a retry, also one that nobody waits for', (t) => {
+test('every reply refills the retry budget, even a duplicate for a settled request', (t) => {
   const { caller, out } = open()
   for (let count = 0; count < 5; count += 1) caller.start(0, 'bravo', order({ deadlineAt: 60_000 }))
   caller.receive(0, 'bravo', reply(5))
@@ -191,7 +191,7 @@ test('every answer earns a retry, also one that nobody waits for', (t) => {
   t.is(out.sentOf('request').length, 1)
 })
 
-test('R18: a reply settles the request and nothing is asked again', (t) => {
+test('R18: a REPLY completes its request and cancels the retry timer', (t) => {
   const { caller, out } = open()
   const outcomes: OperationOutcome[] = []
   caller.start(0, 'bravo', order({ settle: (outcome) => outcomes.push(outcome) }))
@@ -204,7 +204,7 @@ test('R18: a reply settles the request and nothing is asked again', (t) => {
   t.is(caller.pendingCount, 0)
 })
 
-test('R18: a reject settles the request with its reason', (t) => {
+test('R18: a REJECT fails its request with the given reason', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   const message = reject(1, { reason: 'overloaded' })
@@ -215,7 +215,7 @@ test('R18: a reject settles the request with its reason', (t) => {
   )
 })
 
-test('an answer to a settled request is ignored, one to nothing is not known', (t) => {
+test('RpcCaller.receive ignores a reply to a settled request, and returns false for an unknown sequence number', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   caller.receive(1, 'bravo', reply(1))
@@ -226,7 +226,7 @@ test('an answer to a settled request is ignored, one to nothing is not known', (
   t.deepEqual(out.told(), [])
 })
 
-test('a request that is taken back tells the callee, once', (t) => {
+test('canceling a sent request twice sends one CANCEL and fails it once as aborted', (t) => {
   const { caller, out } = open()
   const ask = caller.start(0, 'bravo', order())
   out.sent()
@@ -240,7 +240,7 @@ test('a request that is taken back tells the callee, once', (t) => {
   t.is(caller.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('a request can be taken back during a pause', (t) => {
+test('canceling a request during its backoff sends CANCEL and stops the retries', (t) => {
   const { caller, out } = open()
   const ask = caller.start(0, 'bravo', order())
   run(caller, 2500)
@@ -252,7 +252,7 @@ test('a request can be taken back during a pause', (t) => {
   t.is(out.toldOf('failed').length, 1)
 })
 
-test('nothing is said of a request that never left', (t) => {
+test('canceling a request that was never sent sends no CANCEL, and reports sent: false', (t) => {
   const { caller, out } = open()
   caller.linkClosed(0, 'bravo')
   const ask = caller.start(0, 'bravo', order())
@@ -264,7 +264,7 @@ test('nothing is said of a request that never left', (t) => {
   )
 })
 
-test('as much waits for a peer as its quota holds; beyond, a request fails at once and changes nothing', (t) => {
+test('a request beyond the peer\'s quota fails immediately with "full", and uses no sequence number', (t) => {
   const { caller, out } = open({ bravo: callee('bravo', 1, roomForPeer(3 * (RECORD_BYTES + 1000))) })
   const body = bodyOf(1000)
   for (let count = 0; count < 4; count += 1) caller.start(0, 'bravo', order({ body }))
@@ -281,7 +281,7 @@ test('as much waits for a peer as its quota holds; beyond, a request fails at on
   )
 })
 
-test('whatever waits when the caller closes is told once, and whether it left', (t) => {
+test('RpcCaller.close fails each pending request once, and reports whether it was sent', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order())
   caller.linkClosed(0, 'bravo')
@@ -298,7 +298,7 @@ test('whatever waits when the caller closes is told once, and whether it left', 
   t.is(caller.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('a caller without requests has no deadline, and a wake before the deadline does nothing', (t) => {
+test('RpcCaller has no timer without requests, and an early wakeup has no effect', (t) => {
   const { caller, out } = open()
   t.is(caller.deadline, Number.POSITIVE_INFINITY)
   caller.wake(1_000_000)
@@ -309,7 +309,7 @@ test('a caller without requests has no deadline, and a wake before the deadline 
   t.deepEqual([out.sent(), out.told(), caller.deadline], [[], [], 2500])
 })
 
-test('while its body makes progress, an attempt is counted from the last of it, up to the deadline', (t) => {
+test('progress of a body transfer restarts the attempt timeout, but does not extend the deadline', (t) => {
   const { caller, out } = open()
   const ask = caller.start(0, 'bravo', order({ timeoutMs: 1000, retries: 0, deadlineAt: 3000 }))
   for (const at of [900, 1800, 2700]) {
@@ -326,7 +326,7 @@ test('while its body makes progress, an attempt is counted from the last of it, 
   t.is(caller.progressed(3001, 'bravo', 1), undefined)
 })
 
-test('progress ends a pause: there is nothing to ask again', (t) => {
+test('progress of a body transfer during a backoff cancels the scheduled retry', (t) => {
   const { caller, out } = open()
   caller.start(0, 'bravo', order({ timeoutMs: 1000, deadlineAt: 60_000 }))
   caller.wake(1000)
@@ -335,7 +335,7 @@ test('progress ends a pause: there is nothing to ask again', (t) => {
   t.is(out.sentOf('request').length, 1)
 })
 
-test('what is expected of a peer is known by its number', (t) => {
+test('RpcCaller.expects distinguishes settled, pending and unknown sequence numbers', (t) => {
   const { caller } = open()
   caller.start(0, 'bravo', order())
   caller.start(0, 'bravo', order())

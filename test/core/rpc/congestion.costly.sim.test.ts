@@ -45,15 +45,15 @@ async function scene(
 }
 
 for (const [load, pauseMs, size, options, declare = test] of [
-  ['twice the load', 25, 1, {}],
-  ['ten times the load of a client', 5, 1, { isClient: true }],
-  ['bursts of ten deadlines each', 2000, 400, {}, longTest],
-  ['a tenth too much', 45, 1, { deadlines: 20 }, longTest],
-  ['twice the load on a distant link', 25, 1, { delay: 200 }, longTest],
+  ['2x load', 25, 1, {}],
+  ['10x load from a client', 5, 1, { isClient: true }],
+  ['10x load in bursts', 2000, 400, {}, longTest],
+  ['1.1x load', 45, 1, { deadlines: 20 }, longTest],
+  ['2x load and high latency', 25, 1, { delay: 200 }, longTest],
   ['calls that take a fifth of their deadline', 100, 1, { perDeadline: 5 }, longTest],
   ['large bodies', 100, 1, { perDeadline: 6, bytes: 600_000 }, longTest],
 ])
-  declare(`R19: with ${load}, at least half of the capacity goes into calls that succeed`, async (t) => {
+  declare(`R19: goodput is at least 50% of an overloaded link, with ${load}`, async (t) => {
     const { perDeadline = 40, deadlines = 6 } = options
     const { steadily, ran, ends, later } = await scene(t, { perDeadline, ...options })
     await steadily(pauseMs, deadlines, size)
@@ -63,7 +63,7 @@ for (const [load, pauseMs, size, options, declare = test] of [
     t.false(ends.some(({ id, outcome }) => outcome === 'not-sent' && ran.includes(id)))
   })
 
-test('R19: retries do not fill a congested link on which one call takes more than a second', async (t) => {
+test('R19: calls use at least half of an overloaded link on which each takes over a second, despite retries', async (t) => {
   // Seven calls fit into a deadline of 10 s, and ten times as many are made.
   const { sim, call, ends } = await scene(t, { perDeadline: 1.4 })
   for (let ms = 0; ms < 70_000; ms += 140) {
@@ -75,10 +75,10 @@ test('R19: retries do not fill a congested link on which one call takes more tha
 })
 
 for (const [kind, delay, sendsPerCall] of [
-  ['on a distant link', 40, 0],
-  ['beside sends', 1, 1],
+  ['on a high-latency link', 40, 0],
+  ['with one-way messages in between', 1, 1],
 ])
-  longTest(`R19: a slight overload ${kind} does not build up`, async (t) => {
+  longTest(`R19: goodput stays at 50% or more under slight overload ${kind}`, async (t) => {
     const { sim, caller, call, ends } = await scene(t, { perDeadline: 40, delay })
     sim.node('hub').handle('note', () => {})
     for (let ms = 0; ms < 16 * DEADLINE_MS; ms += 45) {
@@ -90,15 +90,18 @@ for (const [kind, delay, sendsPerCall] of [
     t.true(late.length >= (4 * 40) / 2, `${late.length} succeeded`)
   })
 
-longTest('R19: a node that reads only in short bursts still gets its work done', async (t) => {
-  const { sim, steadily, later } = await scene(t, { perDeadline: 60, isClient: true })
-  // Each stall hides what the link has carried meanwhile.
-  for (let ms = 0; ms < 8 * DEADLINE_MS; ms += 700) sim.after(ms, () => sim.stall('hub', 100 + (ms % 500)))
-  await steadily(5, 8)
-  t.true(later('ok').length >= (6 * 60) / 2, `${later('ok').length} succeeded`)
-})
+longTest(
+  'R19: successful calls use at least half of an overloaded link although the worker stalls often',
+  async (t) => {
+    const { sim, steadily, later } = await scene(t, { perDeadline: 60, isClient: true })
+    // Each stall hides what the link has carried meanwhile.
+    for (let ms = 0; ms < 8 * DEADLINE_MS; ms += 700) sim.after(ms, () => sim.stall('hub', 100 + (ms % 500)))
+    await steadily(5, 8)
+    t.true(later('ok').length >= (6 * 60) / 2, `${later('ok').length} succeeded`)
+  },
+)
 
-test('R19: a burst far beyond the link leaves it free for the next call, and its errors say why', async (t) => {
+test("R19: a burst far above the link's capacity fails with overload errors, and the next call succeeds", async (t) => {
   const { sim, call, ends, failures } = await scene(t, { perDeadline: 40 })
   await sim.settle(Promise.all(Array.from({ length: 400 }, () => call())))
   t.regex(
@@ -111,24 +114,24 @@ test('R19: a burst far beyond the link leaves it free for the next call, and its
 
 for (const [link, options, size] of [
   ['a slow link', { perDeadline: 200 }, 90],
-  ['a distant link', { delay: 450, bytes: 10 }, 1000],
-  ['a link of medium distance', { delay: 100, bytes: 10 }, 1000],
+  ['a high-latency link', { delay: 450, bytes: 10 }, 1000],
+  ['a medium-latency link', { delay: 100, bytes: 10 }, 1000],
 ])
-  test(`R19: a burst that needs half of its deadline succeeds whole and in order on ${link}`, async (t) => {
+  test(`R19: all calls of a burst that needs half of its deadline succeed in order on ${link}`, async (t) => {
     const { sim, call, ran, failures } = await scene(t, options)
     await sim.settle(Promise.all(Array.from({ length: size }, () => call({ to: 'hub' }))))
     t.deepEqual(failures(), [])
     t.deepEqual(ran, [...Array(size).keys()])
   })
 
-test('R19: on a distant link, a burst whose handlers need most of the deadline does not wait', async (t) => {
+test('R19: on a high-latency link, a burst succeeds although its handlers need most of the deadline', async (t) => {
   const { sim, call, failures } = await scene(t, { delay: 40, bytes: 20_000 })
   sim.node('hub').handle('work', () => sim.sleep(DEADLINE_MS - 100, 'hub'))
   await sim.settle(Promise.all(Array.from({ length: 100 }, () => call())))
   t.deepEqual(failures(), [])
 })
 
-test('R19: a call with a short deadline does not wait for the measurement of a healthy link', async (t) => {
+test('R19: a call with a short deadline succeeds behind a burst on a healthy link that is not yet measured', async (t) => {
   const { sim, call, failures } = await scene(t, { delay: 10, bytes: 20_000 })
   const burst = Array.from({ length: 200 }, () => call({ to: 'hub', deadline: 10_000 }))
   await sim.settle(Promise.all([...burst, call({ to: 'hub', deadline: 30 })]))
@@ -140,14 +143,14 @@ for (const [event, begin] of Object.entries({
   'a stall of the worker': (sim) => sim.stall('hub', 1200),
   'a round trip that jumps to 900 ms': (sim) => sim.setFaults({ delayMs: [450, 450] }),
 }))
-  test(`R19: ${event} fails no call`, async (t) => {
+  test(`R19: congestion control fails no call after ${event}`, async (t) => {
     const { sim, steadily, failures } = await scene(t, { bytes: 10 })
     sim.after(500, () => begin(sim))
     await steadily(10, 2)
     t.deepEqual(failures(), [])
   })
 
-test('R19: on a healthy link, a send does not pass a burst of calls, and close() waits for them', async (t) => {
+test('R19: on a healthy link, a send does not overtake a burst of calls, and close() waits for them', async (t) => {
   const { sim, caller, call, ran, failures } = await scene(t, {})
   for (let count = 0; count < 100; count += 1) void call({ to: 'hub' })
   await sim.settle(caller.send('work', ['sent'], { to: 'hub' }))
@@ -157,7 +160,7 @@ test('R19: on a healthy link, a send does not pass a burst of calls, and close()
   t.deepEqual([ran.length, failures()], [201, []])
 })
 
-test('R19: calls that are held back wait for the restart of their peer, or fail as they ask', async (t) => {
+test('R19: calls held by congestion control wait for a crashed peer to restart, unless whenDown is "fail"', async (t) => {
   const { sim, call, ends } = await scene(t, { perDeadline: 40 })
   for (let count = 0; count < 40; count += 1) void call({ to: 'hub' })
   const last = Promise.all([call({ to: 'hub', whenDown: 'fail' }), call({ to: 'hub', deadline: 9000 })])
@@ -176,7 +179,7 @@ test('R19: calls that are held back wait for the restart of their peer, or fail 
   )
 })
 
-test('R19: a lost mark holds calls back only until the next heartbeat', async (t) => {
+test('R19: calls held by congestion control still succeed after a link measurement message is lost', async (t) => {
   const { sim, call, ends } = await scene(t, {})
   sim.setFaults({ loss: 1 }, { to: 'hub' })
   const calls = Promise.all(Array.from({ length: 100 }, () => call({ to: 'hub' })))
@@ -189,7 +192,7 @@ test('R19: a lost mark holds calls back only until the next heartbeat', async (t
   )
 })
 
-test('R19: a caller that computes between its bursts loses no call', async (t) => {
+test('R19: no call fails if the caller blocks its event loop between bursts', async (t) => {
   const { sim, call, ends, failures } = await scene(t, { bytes: 20_000 })
   const burst = () => Array.from({ length: 10 }, () => call({ deadline: 1000 }))
   await sim.settle(Promise.all(burst()))
@@ -205,7 +208,7 @@ test('R19: a caller that computes between its bursts loses no call', async (t) =
 
 for (const [link, bytes, size, prepare] of [
   [
-    'that has carried it before a pause',
+    'that carried the same burst 3 s earlier',
     50_000,
     20,
     (burst, sim) => sim.settle(burst()).then(() => sim.run(3000)),
@@ -213,7 +216,7 @@ for (const [link, bytes, size, prepare] of [
   ['that is new, if it has 311 tiny calls', 10, 311, () => {}],
 ])
   for (const deadline of [10_000, 60_000])
-    test(`R19: a burst with a deadline of ${deadline} ms leaves at once on a link ${link}`, async (t) => {
+    test(`R19: a burst with a deadline of ${deadline} ms is sent immediately on a link ${link}`, async (t) => {
       const { sim, call, ran } = await scene(t, { bytes })
       const burst = () => Promise.all(Array.from({ length: size }, () => call({ to: 'hub', deadline })))
       await prepare(burst, sim)
@@ -245,21 +248,24 @@ for (const stallMs of [2500, 7500])
     t.deepEqual([ran.at(-1), failures()], ['sent', []])
   })
 
-test('R19: a burst that needs nine tenths of its deadline succeeds whole and in order', async (t) => {
+test('R19: all calls of a burst that needs 90% of its deadline succeed in order', async (t) => {
   const { sim, call, ran, failures } = await scene(t, { perDeadline: 200 })
   await sim.settle(Promise.all(Array.from({ length: 175 }, () => call({ to: 'hub' }))))
   t.deepEqual([ran, failures()], [[...Array(175).keys()], []])
 })
 
-longTest('R19: a caller that computes nearly all the time still fills an overloaded link', async (t) => {
-  const { sim, call, later } = await scene(t, { perDeadline: 40 })
-  for (let ms = 0; ms < 12 * DEADLINE_MS; ms += 302) sim.after(ms, () => sim.stall('shop', 300))
-  for (let ms = 0; ms < 12 * DEADLINE_MS; ms += 25) sim.after(ms, call, 'shop')
-  await sim.run(13 * DEADLINE_MS)
-  t.true(later('ok').length >= (10 * 40) / 2, `${later('ok').length} succeeded`)
-})
+longTest(
+  'R19: a caller whose event loop is nearly always blocked still uses half of an overloaded link',
+  async (t) => {
+    const { sim, call, later } = await scene(t, { perDeadline: 40 })
+    for (let ms = 0; ms < 12 * DEADLINE_MS; ms += 302) sim.after(ms, () => sim.stall('shop', 300))
+    for (let ms = 0; ms < 12 * DEADLINE_MS; ms += 25) sim.after(ms, call, 'shop')
+    await sim.run(13 * DEADLINE_MS)
+    t.true(later('ok').length >= (10 * 40) / 2, `${later('ok').length} succeeded`)
+  },
+)
 
-test('L19: a peer that does not read is slow, although the window keeps its socket from filling', async (t) => {
+test('L19: peer:slow is emitted for a stalled peer, although the congestion window keeps its socket from filling', async (t) => {
   const { sim, caller, call } = await scene(t, {})
   const seen = []
   caller.on('peer:slow', ({ slow, queuedBytes }) => seen.push([slow, queuedBytes > 0]))

@@ -284,7 +284,7 @@ class Story {
   }
 }
 
-test('R3: under any loss, repetition, reordering and restart, each request settles once and in time, and no number runs twice in a run', (t) => {
+test('R3: despite loss, duplication and restarts, each request settles once and runs at most once per incarnation', (t) => {
   let ran = 0
   fc.assert(
     fc.property(fc.array(step, { minLength: 100, maxLength: 200 }), fc.nat(), (steps, seed) => {
@@ -311,7 +311,7 @@ test('R3: under any loss, repetition, reordering and restart, each request settl
   t.true(ran > 2500, `the stories are no idle ones: ${ran} calls ran`)
 })
 
-test('whatever is asked during a total outage of answers, at most 1.09 times as many requests and 3 are sent', (t) => {
+test('while no reply arrives, n requests with any timeouts and retries cause at most 1.09 n + 3 transmissions', (t) => {
   const orders = fc.array(
     fc.record({ gapMs: fc.nat(500), timeoutMs: fc.integer({ min: 1, max: 3000 }), retries: fc.nat(10) }),
     {

@@ -35,7 +35,7 @@ function ack(...ranges: [number, number][]): Ack {
   return { kind: 'ack', ranges: ranges.map(([first, last]) => ({ first, last })) }
 }
 
-test('receipts deliver what they name, each message once; a reject settles its message', (t) => {
+test('an ACK completes each one-way message in its ranges once, and a REJECT fails its message', (t) => {
   const { caller, outcomes } = open(6)
   caller.acknowledged(1, 'bravo', ack([2, 3], [5, 5]))
   t.deepEqual(outcomes(), ['2 delivered', '3 delivered', '5 delivered'])
@@ -45,7 +45,7 @@ test('receipts deliver what they name, each message once; a reject settles its m
   t.is(caller.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('a receipt for a request, for what has not left or for a million numbers settles nothing else', (t) => {
+test('an ACK with a huge range completes neither a request nor a one-way message that was never sent', (t) => {
   const { caller, out, outcomes } = open(1)
   caller.start(0, 'bravo', order())
   caller.unsent(1, 'bravo', out.sentOf('send')[0] ?? send(1), 'expired')
@@ -53,7 +53,7 @@ test('a receipt for a request, for what has not left or for a million numbers se
   t.deepEqual(outcomes(), [])
 })
 
-test('O2: a message without a receipt is sent again on a new connection, and is unknown after a restart', (t) => {
+test('O2: an unacknowledged one-way message is resent after a reconnect, and fails after a restart', (t) => {
   const { caller, out, outcomes } = open(2)
   out.sent()
   caller.acknowledged(1, 'bravo', ack([1, 1]))
@@ -67,13 +67,13 @@ test('O2: a message without a receipt is sent again on a new connection, and is 
   t.deepEqual(outcomes(), ['1 delivered', '2 restarted'])
 })
 
-test('X5: what a peer that stops has accepted is delivered, and the rest is refused', (t) => {
+test('X5: when a peer shuts down, the one-way messages that it accepted are delivered, and the rest rejected', (t) => {
   const { caller, outcomes } = open(3)
   caller.stopped(10, 'bravo', { from: 1, ranges: [{ first: 2, last: 2 }] })
   t.deepEqual(outcomes(), ['1 rejected', '2 delivered', '3 rejected'])
 })
 
-test('O4: one receipt names exactly the messages that came in since the last one', (t) => {
+test('O4: an ACK lists exactly the one-way messages received since the previous ACK', (t) => {
   const { responder, caller, out } = new Scene()
   const receive = (...sequences: number[]): [number, number][] => {
     for (const sequence of sequences) responder.receive(0, caller, send(sequence, { verb: 'greet' }))
@@ -92,7 +92,7 @@ test('O4: one receipt names exactly the messages that came in since the last one
   t.is(out.toldOf('call').length, 1006, 'each was handled once')
 })
 
-test('O10: a number that only counts as seen gets no receipt', (t) => {
+test('O10: a one-way message far below the dedupe window is not acknowledged', (t) => {
   const { responder, caller, out } = new Scene()
   responder.receive(0, caller, send(1_000_000, { verb: 'greet' }))
   responder.confirm(caller)
@@ -102,7 +102,7 @@ test('O10: a number that only counts as seen gets no receipt', (t) => {
   t.deepEqual(out.sent(), [])
 })
 
-test('a one-way message is handled at once, in its order, and its sender gets nothing at its end', (t) => {
+test('a one-way message is dispatched without queuing, and a handler error is not sent to its sender', (t) => {
   const { responder, caller, out } = new Scene()
   responder.receive(0, caller, request(1))
   responder.receive(0, caller, send(2, { verb: 'greet' }))

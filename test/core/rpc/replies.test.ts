@@ -15,7 +15,7 @@ function retry(scene: Scene, sequence: number, caller = scene.caller): (number |
   return scene.sent()
 }
 
-test('replies that find no room are sent in their order as soon as there is some', (t) => {
+test('replies blocked by a full send queue are sent in order as soon as it has capacity', (t) => {
   const scene = new Scene()
   scene.room.small = 2
   scene.ask(1, 6)
@@ -31,7 +31,7 @@ test('replies that find no room are sent in their order as soon as there is some
   t.deepEqual(scene.sent(), [5, 6])
 })
 
-test('large replies that wait do not hold up small ones, nor the other way round', (t) => {
+test('blocked large replies do not hold up small replies, and vice versa', (t) => {
   const scene = new Scene()
   scene.ask(1, 4)
   scene.room = { small: 1, large: 0 }
@@ -42,7 +42,7 @@ test('large replies that wait do not hold up small ones, nor the other way round
   t.deepEqual(scene.sent(), [1])
 })
 
-test('R5: a retry of a large reply that is on its way joins it, although others wait', (t) => {
+test('R5: a retry joins the running transfer of its large reply, ahead of other waiting replies', (t) => {
   const scene = new Scene()
   scene.room.large = 1
   scene.ask(1, 2)
@@ -54,7 +54,7 @@ test('R5: a retry of a large reply that is on its way joins it, although others 
   t.deepEqual(scene.sent(), [2], 'it is not sent once more')
 })
 
-test('nothing is sent that nobody waits for any more', (t) => {
+test('a blocked reply is dropped if its deadline has passed or the caller has settled the request', (t) => {
   const scene = new Scene()
   scene.room.small = 0
   scene.ask(1, 1, { deadlineAt: 50 })
@@ -65,7 +65,7 @@ test('nothing is sent that nobody waits for any more', (t) => {
   t.deepEqual(scene.sent(), [3, 4])
 })
 
-test('a caller that is away gets every reply when it is back', (t) => {
+test('a disconnected caller receives all cached replies when it reconnects', (t) => {
   const scene = new Scene()
   scene.ask(1, 101)
   scene.reply(1, 10)
@@ -79,7 +79,7 @@ test('a caller that is away gets every reply when it is back', (t) => {
   )
 })
 
-test('beyond the limit, the oldest replies leave; large ones have a limit of their own', (t) => {
+test('a full reply cache evicts its oldest replies, with separate limits for small and large ones', (t) => {
   const scene = new Scene()
   const part = MAX_BYTES_PER_CALLER / 32
   scene.ask(1, 36)
@@ -93,7 +93,7 @@ test('beyond the limit, the oldest replies leave; large ones have a limit of the
   t.deepEqual(scene.begin(), [], 'none runs again')
 })
 
-test('replies without a body are limited in number', (t) => {
+test('the reply cache keeps at most 16,384 replies for a caller, even if they are empty', (t) => {
   const scene = new Scene()
   for (let sequence = 1; sequence <= 16_385; sequence += 1) {
     scene.ask(sequence)
@@ -102,7 +102,7 @@ test('replies without a body are limited in number', (t) => {
   t.deepEqual([retry(scene, 1), retry(scene, 2)], [['1 forgotten'], [2]])
 })
 
-test('while too many replies wait for a caller, none of its handlers begins', (t) => {
+test('no new handler starts for a caller while too many of its replies wait to be sent', (t) => {
   const scene = new Scene()
   const other = scene.meet()
   scene.room.small = 0
@@ -121,7 +121,7 @@ test('while too many replies wait for a caller, none of its handlers begins', (t
   t.is(scene.responder.runningCount, 0)
 })
 
-test('handlers that end at once leave little more than the limit, however many requests come', (t) => {
+test('with 1,000 queued requests, handlers stop starting once the unsent replies reach the byte limit', (t) => {
   const scene = new Scene()
   scene.room.small = 0
   scene.receive(1, 1000)
@@ -134,7 +134,7 @@ test('handlers that end at once leave little more than the limit, however many r
   t.is(runs, 32)
 })
 
-test('a node without room drops the replies of callers that are away, then kept ones', (t) => {
+test("at the node's reply memory limit, replies for disconnected callers are evicted first, then sent ones", (t) => {
   const scene = new Scene()
   const [away, reader] = [scene.meet(), scene.meet()]
   scene.callers.push(...scene.callers.splice(0, 1))
@@ -164,7 +164,7 @@ test('a node without room drops the replies of callers that are away, then kept 
   t.deepEqual(retry(scene, fill + 1), [`${fill + 1} forgotten`], 'for the last one there was no room at all')
 })
 
-test('of a caller that is forgotten, no reply is held and no handler begins', (t) => {
+test("RpcResponder.forget drops a caller's replies and queued calls, and aborts its running handlers", (t) => {
   const scene = new Scene()
   scene.ask(1, 3)
   scene.reply(1, 10)

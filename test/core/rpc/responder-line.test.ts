@@ -10,7 +10,7 @@ function next(scene: Scene, now: number): string | undefined {
   return call === undefined ? undefined : `${call.caller.name} ${call.sequence}`
 }
 
-test('callers take turns, and the calls of each begin in their order', (t) => {
+test('RpcResponder starts queued calls round-robin across callers, and in order for each caller', (t) => {
   const scene = new Scene()
   const other = scene.meet()
   scene.receive(1, 3)
@@ -21,7 +21,7 @@ test('callers take turns, and the calls of each begin in their order', (t) => {
   t.false(scene.responder.hasNext)
 })
 
-test('the turn of the node itself, which calls for its clients, lasts as long as the step before it', (t) => {
+test("the node's own calls, made for its clients, get a time slice as long as the previous caller's handler", (t) => {
   const scene = new Scene()
   const own = scene.meet()
   own.isSelf = true
@@ -35,7 +35,7 @@ test('the turn of the node itself, which calls for its clients, lasts as long as
   )
 })
 
-test('callers take turns by time: quick calls do not each wait for a slow one of another caller', (t) => {
+test("callers are scheduled by handler time, so fast calls do not each wait for another caller's slow one", (t) => {
   const scene = new Scene()
   const [quick, slow] = [scene.meet(), scene.meet()]
   const run = (from, stepsMs) => {
@@ -56,7 +56,7 @@ test('callers take turns by time: quick calls do not each wait for a slow one of
   t.regex(run(10_000, { 'caller-2': 200, 'caller-1': 10 }), /^21{6}2$/)
 })
 
-test('after a long stall, the turn of the node itself ends after 500 ms', (t) => {
+test("after a long stall, the time slice for the node's own calls is limited to 500 ms", (t) => {
   const scene = new Scene()
   const own = scene.meet()
   own.isSelf = true
@@ -68,13 +68,13 @@ test('after a long stall, the turn of the node itself ends after 500 ms', (t) =>
   )
 })
 
-test('when the oldest call of a caller has waited for half of its time, the newest begins first', (t) => {
+test("a caller's queue switches to newest-first when its oldest call has waited for half of its deadline", (t) => {
   const scene = new Scene()
   scene.receive(1, 4, { deadlineAt: 1000 })
   t.deepEqual([next(scene, STALE_MS), next(scene, 500)], ['caller-0 1', 'caller-0 4'])
 })
 
-test('a call whose time is over never begins, and is refused', (t) => {
+test('a queued call whose deadline has passed is rejected as expired, and its handler never starts', (t) => {
   const scene = new Scene()
   scene.receive(1, 2, { deadlineAt: 50 })
   scene.responder.wake(50)
@@ -86,7 +86,7 @@ test('a call whose time is over never begins, and is refused', (t) => {
   t.is(scene.responder.runningCount, 1)
 })
 
-test('a call that is cancelled while it waits never begins; at the end none does', (t) => {
+test('cancel and abortAll reject queued calls without starting their handlers', (t) => {
   const scene = new Scene()
   scene.receive(1, 3)
   scene.responder.cancel(scene.caller, 1)
@@ -96,7 +96,7 @@ test('a call that is cancelled while it waits never begins; at the end none does
   t.is(next(scene, 5), undefined)
 })
 
-test('R4: a retry of a call that waits attaches to it', (t) => {
+test('R4: a retry of a queued call does not queue it a second time', (t) => {
   const scene = new Scene()
   scene.receive(1)
   scene.responder.receive(5, scene.caller, request(1, { attempt: 2 }))

@@ -36,7 +36,7 @@ function onlyCall(out: Recorder<ResponderEvent>, responder?: RpcResponder): Inco
 
 const DONE = { kind: 'done', body: bodyOf(2) } as const
 
-test('R3: a new request runs, and its reply goes back', (t) => {
+test('R3: RpcResponder runs the handler of a new request and sends its reply', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   const call = onlyCall(out, responder)
@@ -46,7 +46,7 @@ test('R3: a new request runs, and its reply goes back', (t) => {
   t.is(responder.runningCount, 0)
 })
 
-test('R3: a handler that failed is a reject, with its code and message', (t) => {
+test('R3: a handler error is sent as a REJECT with its code and message', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   responder.finish(onlyCall(out), { kind: 'failed', reason: 'handler-failed', code: 'E_X', text: 'broken' })
@@ -55,7 +55,7 @@ test('R3: a handler that failed is a reject, with its code and message', (t) => 
   ])
 })
 
-test('R3: the answer goes where the caller is by then', (t) => {
+test("R3: a reply goes to the caller's new connection if it reconnected while the handler ran", (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   const call = onlyCall(out, responder)
@@ -67,7 +67,7 @@ test('R3: the answer goes where the caller is by then', (t) => {
   )
 })
 
-test('R4: a retry that meets a running call attaches to it', (t) => {
+test('R4: a retry of a running call does not start the handler again, and one reply is sent', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   const call = onlyCall(out, responder)
@@ -77,7 +77,7 @@ test('R4: a retry that meets a running call attaches to it', (t) => {
   t.is(out.sent().length, 1)
 })
 
-test('R5: a retry of a call that has ended gets the kept answer', (t) => {
+test('R5: a retry of a finished call gets the cached reply', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   responder.finish(onlyCall(out), DONE)
@@ -87,7 +87,7 @@ test('R5: a retry of a call that has ended gets the kept answer', (t) => {
   t.deepEqual(out.sent(), [reply(1, bodyOf(2))])
 })
 
-test('R5: a failure is kept like a reply', (t) => {
+test('R5: a retry of a failed call gets the cached REJECT', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   responder.finish(onlyCall(out), { kind: 'failed', reason: 'handler-failed', code: '', text: 'broken' })
@@ -97,7 +97,7 @@ test('R5: a failure is kept like a reply', (t) => {
   t.deepEqual(out.told(), [])
 })
 
-test('R5: what is below the floor and not running is forgotten', (t) => {
+test('R5: a retry of a finished call that the caller has already settled is rejected as forgotten', (t) => {
   const { responder, out, caller } = scene()
   for (const sequence of [1, 2]) {
     responder.receive(0, caller, request(sequence))
@@ -115,7 +115,7 @@ test('R5: what is below the floor and not running is forgotten', (t) => {
   t.deepEqual([out.sent(), out.told()], [[], []], 'it still runs')
 })
 
-test('R7: refusals come before anything runs, and are not remembered', (t) => {
+test('R7: a request rejected as unknown-verb or expired runs no handler, and its number can be retried', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1, { verb: 'sing' }))
   responder.receive(5, caller, request(2, { deadlineAt: 5 }))
@@ -130,7 +130,7 @@ test('R7: refusals come before anything runs, and are not remembered', (t) => {
   t.is(onlyCall(out).sequence, 1)
 })
 
-test('R7, J2: what the caller may not use is refused before its handler is looked up, and may be asked again', (t) => {
+test('R7, J2: a forbidden verb is rejected as not-allowed before the handler lookup, and can be retried later', (t) => {
   const { responder, out, caller } = scene()
   caller.allows = (verb) => verb === 'note'
   for (const verb of ['greet', 'unknown']) {
@@ -155,14 +155,14 @@ test('R7, J2: what the caller may not use is refused before its handler is looke
   )
 })
 
-test('R7: refused requests leave no deadline behind', (t) => {
+test('R7: rejected requests leave no timer in RpcResponder', (t) => {
   const { responder, caller } = scene()
   responder.receive(5, caller, request(1, { deadlineAt: 5 }))
   responder.receive(5, caller, request(2, { verb: 'sing' }))
   t.is(responder.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('R7: a duplicate of a refused request is refused again, not forgotten', (t) => {
+test('R7: a duplicate of a rejected request is rejected with the same reason, not as forgotten', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1, { verb: 'sing' }))
   responder.receive(0, caller, request(1, { verb: 'sing' }))
@@ -172,7 +172,7 @@ test('R7: a duplicate of a refused request is refused again, not forgotten', (t)
   )
 })
 
-test('R7: more calls of one caller than 16,384 are overload, of another not', (t) => {
+test('R7: a caller with 16,384 unfinished calls is rejected as overloaded, but other callers are not', (t) => {
   const { responder, out, caller, whole } = scene()
   for (let sequence = 1; sequence <= MAX_ITEMS_PER_CALLER; sequence += 1) {
     responder.receive(0, caller, request(sequence))
@@ -191,7 +191,7 @@ test('R7: more calls of one caller than 16,384 are overload, of another not', (t
   t.is(onlyCall(out).sequence, MAX_ITEMS_PER_CALLER + 1)
 })
 
-test('R7: the work of all callers shares 256 MiB, and beyond that each caller has 8 MiB', (t) => {
+test('R7: unfinished calls of all callers share 256 MiB, and beyond that each caller has 8 MiB', (t) => {
   const { responder, out, caller, whole } = scene()
   const body = bodyOf(256 * 1024)
   const refusedOf = (who, count) => {
@@ -203,7 +203,7 @@ test('R7: the work of all callers shares 256 MiB, and beyond that each caller ha
   t.deepEqual(refusedOf(whole.meet(), 33), [[33, 'overloaded']])
 })
 
-test('R7: the verbs of zmqnet do not wait for the room that users hold', (t) => {
+test("R7: internal zmqnet.* verbs are accepted even if user calls have used up the caller's quota", (t) => {
   const { responder, out, caller, whole } = scene()
   whole.verbs.push('zmqnet.channel')
   whole.receive(1, MAX_ITEMS_PER_CALLER + 1)
@@ -214,7 +214,7 @@ test('R7: the verbs of zmqnet do not wait for the room that users hold', (t) => 
   )
 })
 
-test('R7: no number of refusals fails a call that is still on its way', (t) => {
+test('R7: a delayed request is still accepted after thousands of later requests were rejected', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   for (let sequence = 3; sequence < 5000; sequence += 1)
@@ -227,7 +227,7 @@ test('R7: no number of refusals fails a call that is still on its way', (t) => {
   )
 })
 
-test('R8: who reconnects gets every kept answer again', (t) => {
+test('R8: all cached replies are resent when their caller reconnects', (t) => {
   const { responder, out, caller } = scene()
   for (const sequence of [1, 2]) {
     responder.receive(0, caller, request(sequence))
@@ -241,7 +241,7 @@ test('R8: who reconnects gets every kept answer again', (t) => {
   ])
 })
 
-test('R8: an answer for a caller that is away is kept until it is back', (t) => {
+test('R8: a reply for a disconnected caller is cached and sent when it reconnects', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   caller.connection = undefined
@@ -251,7 +251,7 @@ test('R8: an answer for a caller that is away is kept until it is back', (t) => 
   t.deepEqual(out.sent(), [reply(1, bodyOf(2))])
 })
 
-test('R9: a cancel aborts once what runs, and its answer is still sent', (t) => {
+test('R9: a repeated CANCEL aborts a running handler once, and its reply is still sent', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   const call = onlyCall(out, responder)
@@ -263,7 +263,7 @@ test('R9: a cancel aborts once what runs, and its answer is still sent', (t) => 
   t.is(out.sent().length, 1)
 })
 
-test('a call whose deadline passes is aborted, and may still answer', (t) => {
+test('a running call is aborted at its deadline, and its late reply is still sent', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1, { deadlineAt: 50 }))
   const call = onlyCall(out, responder)
@@ -278,21 +278,21 @@ test('a call whose deadline passes is aborted, and may still answer', (t) => {
   t.is(out.sent().length, 1)
 })
 
-test('a request without an end has no deadline', (t) => {
+test('RpcResponder sets no timer for a request with an infinite deadline', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1, { deadlineAt: Number.POSITIVE_INFINITY }))
   t.is(responder.deadline, Number.POSITIVE_INFINITY)
   t.is(onlyCall(out).sequence, 1)
 })
 
-test('a call that ends in time leaves no deadline behind', (t) => {
+test('RpcResponder cancels the timer of a call that finishes before its deadline', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1, { deadlineAt: 50 }))
   responder.finish(onlyCall(out), DONE)
   t.is(responder.deadline, Number.POSITIVE_INFINITY)
 })
 
-test('X2: while it drains, new requests are refused, and retries answered as before', (t) => {
+test('X2: a draining RpcResponder rejects new requests with "closing", but still answers retries', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   responder.finish(onlyCall(out), DONE)
@@ -312,7 +312,7 @@ test('X2: while it drains, new requests are refused, and retries answered as bef
   t.is(out.sent().length, 1)
 })
 
-test('at the end, each call that runs is aborted once', (t) => {
+test('RpcResponder.abortAll aborts each running call, except one that was already canceled', (t) => {
   const { responder, out, caller, whole } = scene()
   responder.receive(0, caller, request(1))
   responder.receive(0, caller, request(2))
@@ -326,7 +326,7 @@ test('at the end, each call that runs is aborted once', (t) => {
   )
 })
 
-test('a handler that reports its end twice is heard once', (t) => {
+test('a second RpcResponder.finish for the same call is ignored', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1))
   const call = onlyCall(out, responder)
@@ -338,7 +338,7 @@ test('a handler that reports its end twice is heard once', (t) => {
   t.deepEqual(out.sent(), [reply(1, bodyOf(2))])
 })
 
-test('V8: a call whose handler has not begun is refused while its caller can still learn that', (t) => {
+test('V8: a queued call is rejected as expired shortly before its deadline, so that the REJECT arrives in time', (t) => {
   const { responder, out, caller } = scene()
   responder.receive(0, caller, request(1, { deadlineAt: 1000 }))
   responder.wake(949)

@@ -7,7 +7,7 @@ import { SequenceMap } from '../../../src/core/rpc/sequence-map.ts'
 const key = fc.oneof(fc.nat(100), fc.constantFrom(2 ** 31, 2 ** 32 + 3, 2 ** 53 - 1))
 const step = fc.record({ isTaken: fc.boolean(), key })
 
-test('a sequence map does what a Map does', (t) => {
+test('SequenceMap behaves like a Map for random set, get and take operations', (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
       const map = new SequenceMap<string>()
@@ -29,7 +29,7 @@ test('a sequence map does what a Map does', (t) => {
   t.pass()
 })
 
-test('what is added in ascending order is listed in this order, whatever has left', (t) => {
+test('SequenceMap lists entries added in ascending order in that order, even after removals', (t) => {
   const map = new SequenceMap<number>()
   for (let at = 1; at <= 1000; at += 1) map.set(at, at)
   for (let at = 1; at <= 1000; at += 1) if (at % 7 !== 0) map.take(at)

@@ -26,13 +26,13 @@ for (const load of [2, 10])
   for (const [kind, options, declare = longTest] of [
     ['a member', {}, test],
     ['a client', { isClient: true }],
-    ['a distant link', { delay: 100 }],
+    ['a high-latency link', { delay: 100 }],
     ['handlers that take half of the deadline', { handlerMs: 1000 }],
     ['replies that take a fifth of the deadline', { replyBytes: 40_000 }],
     ['a fast link', { bytesPerSecond: 12e6, replyBytes: 200_000, deadline: 1000 }],
     ['replies in chunks', { bytesPerSecond: 3e6, replyBytes: 600_000 }],
   ])
-    declare(`R19: at ${load} times the capacity for replies, 70 % of it succeed with ${kind}`, async (t) => {
+    declare(`R19: at ${load}x overload by replies, goodput is at least 70% with ${kind}`, async (t) => {
       const { deadline, ...link } = { ...READS, ...options }
       const { sim, call } = await scene(t, link)
       const perDeadline = (link.bytesPerSecond * deadline) / 1000 / link.replyBytes
@@ -49,7 +49,7 @@ for (const load of [2, 10])
       t.true(succeeded >= 0.7 * 4 * perDeadline, `${succeeded} of ${4 * perDeadline} succeeded`)
     })
 
-test('R19: slow calls are not held after a burst of replies that the link has carried', async (t) => {
+test('R19: 300 slow calls all succeed after an earlier burst of large replies on a slow link', async (t) => {
   const { sim, caller, call } = await scene(t, READS)
   const thinkMs = 9800
   sim.node('hub').handle('think', () => sim.sleep(thinkMs))
@@ -68,13 +68,13 @@ function besideStore(sim, { store }, work) {
 for (const [kind, options, declare = longTest] of [
   ['a member', {}, test],
   ['a client', { isClient: true }],
-  ['a distant link', { delay: 150 }],
+  ['a high-latency link', { delay: 150 }],
   ['slow handlers', { handlerMs: 3000 }],
   ['a send that reports the progress', { sendMs: 1000 }],
   ['a link of 160 kbit/s', { bytesPerSecond: 20_000, bytes: 2000 }],
   ['large replies, once the link has carried some', { bytes: 10, replyBytes: 5000, isKnown: true }],
 ])
-  declare(`R19: calls with a long deadline cost no lock and no put with ${kind}`, async (t) => {
+  declare(`R19: a store lock and puts survive a backlog of 250 calls with ${kind}`, async (t) => {
     const { sim, caller, call } = await scene(t, { bytesPerSecond: 50_000, bytes: 5000, ...options })
     const batch = (length) => Promise.all(Array.from({ length }, () => call(60_000)))
     if (options.isKnown) await sim.settle(batch(30)).then(() => sim.run(120_000))
@@ -85,7 +85,7 @@ for (const [kind, options, declare = longTest] of [
 const LOAD_MS = 40_000
 
 for (const sizes of [{ bytes: 5000 }, { replyBytes: 5000 }])
-  longTest(`R19: twice the capacity in ${Object.keys(sizes)} costs no lock and no put`, async (t) => {
+  longTest(`R19: a store lock and puts survive a 2x link overload in ${Object.keys(sizes)}`, async (t) => {
     const { sim, caller, call } = await scene(t, { bytesPerSecond: 50_000, ...sizes })
     for (let ms = 0; ms < LOAD_MS; ms += 50) sim.after(ms, () => call().catch(() => {}))
     t.true(await besideStore(sim, caller, () => sim.sleep(LOAD_MS)))

@@ -80,7 +80,7 @@ for (const [what, from, hello, expected] of [
   test(`J5: ${what} is refused`, (t) => t.regex(judge(from, bravo, hello), expected))
 }
 
-test('J5: a greeting counts for one connection and one callee, and only whole', (t) => {
+test('J5: a signed HELLO is refused on another connection, at another node, or with another certificate', (t) => {
   const hello = greeting(alpha, bravo)
   const isNotForThis = /^its signature is not for this handshake/
   t.regex(judged(bravo, hello, 8 as ConnectionId), isNotForThis, 'it is repeated elsewhere')
@@ -90,7 +90,7 @@ test('J5: a greeting counts for one connection and one callee, and only whole', 
   t.is(textOf(bravo.verifyCaller(CONNECTION, 'node', 'alpha', undefined)), 'it has no certificate')
 })
 
-test('J5: no greeting with one changed bit is admitted', (t) => {
+test('J5: a signed HELLO with one flipped bit is never admitted', (t) => {
   const honest = greeting(worker, bravo, { name: 'worker-7' })
   let admitted = 0
   let bit = 16
@@ -108,7 +108,7 @@ test('J5: no greeting with one changed bit is admitted', (t) => {
   t.is(judged(bravo, honest), 'admitted')
 })
 
-test('J5: the dialer judges the callee by the key that it dialed and by the name', (t) => {
+test('J5: verifyCallee refuses a certificate that does not match the dialed key, the name or the role', (t) => {
   const { certificate } = bravo.challenge(CONNECTION)
   const callee = (key: PeerAuthenticator, name: string): string =>
     textOf(alpha.verifyCallee(key.own.curveKey, name, certificate))
@@ -119,7 +119,7 @@ test('J5: the dialer judges the callee by the key that it dialed and by the name
   t.regex(textOf(asClient), /is for a client, and it came as a node/)
 })
 
-test('J2: two authorities of one network, and one authority with two networks, never form one mesh', (t) => {
+test('J2: a certificate from another authority, or for another network, is refused', (t) => {
   const foreign = /^its certificate is of another authority or network/
   t.regex(judge(invited(Authority.create('plant'), 'alpha'), bravo), foreign)
   const office = Authority.parse(plant.toFile().replace('"plant"', '"office"'))
@@ -127,7 +127,7 @@ test('J2: two authorities of one network, and one authority with two networks, n
   t.regex(judge(alpha, invited(office, 'bravo')), foreign)
 })
 
-test('J6: a revoked member is refused until it is invited again, and both ends learn the command', (t) => {
+test('J6: a revoked member is refused until it is invited again, and the error gives the command for that', (t) => {
   const authority = Authority.create('plant')
   const [one, other] = [invited(authority, 'alpha'), invited(authority, 'bravo')]
   const statement = authority.revoke('alpha')
@@ -140,7 +140,7 @@ test('J6: a revoked member is refused until it is invited again, and both ends l
   t.is(judge(invited(authority, 'alpha'), other), 'admitted')
 })
 
-test('J6: a new key takes three steps, and the last one revokes only the older certificate', (t) => {
+test('J6: key rotation admits both certificates until the older one is revoked, then only the newer one', (t) => {
   const authority = Authority.create('plant')
   const [old, other] = [invited(authority, 'alpha'), invited(authority, 'bravo')]
   while (Date.now() <= old.own.issued);
@@ -152,7 +152,7 @@ test('J6: a new key takes three steps, and the last one revokes only the older c
   t.regex(judge(old, other), /was revoked/)
 })
 
-test('J2: a certificate ends at its time, by the clock of the one that judges', (t) => {
+test('J2: a certificate expires at its "until" time, according to the verifier\'s clock', (t) => {
   const until = Date.now() + DAY_MS
   const guest = invited(plant, 'guest', { client: true, until })
   const at = (ms: number): string => {
@@ -169,7 +169,7 @@ test('J2: a certificate ends at its time, by the clock of the one that judges', 
   t.regex(at(until + 10 * DAY_MS), expected)
 })
 
-test('J5: the signature of a certificate is checked once, and its end with each greeting', (t) => {
+test("J5: a certificate's signature is verified once, but its expiry at every handshake", (t) => {
   let checks = 0
   let now = Date.now()
   const callee = credentialsOf(

@@ -204,12 +204,12 @@ function atListener(state, invalidate = 'revoke') {
 
 const effectOf = (kind, at, alpha) => alpha.receive(at, sample(kind, alpha))
 
-test('J12: each kind of message has a row in the table of the gate', (t) => {
+test("J12: this file's table of expected effects covers every message kind", (t) => {
   t.deepEqual(Object.keys(TABLE).sort(), Object.keys(KINDS).sort())
 })
 
 for (const [kind, [dialer, listener]] of Object.entries(TABLE))
-  test(`J12: ${kind} counts only as the table says, in each state and at each end`, (t) => {
+  test(`J12: "${kind}" has only its permitted effects from an unauthenticated, authenticated or revoked peer`, (t) => {
     const effects = (at, make) => STATES.map((state) => effectOf(kind, at, make(state)))
     t.deepEqual(
       [effects(LINK, (state) => atDialer(state, 'listed')), effects(SESSION, atListener)],
@@ -226,7 +226,7 @@ for (const [kind, [dialer, listener]] of Object.entries(TABLE))
     }
   })
 
-test('J12: an unproven REFUSE becomes the diagnosis "not-proven", whatever its reason', (t) => {
+test('J12: a REFUSE from an unauthenticated peer is reported as not-proven, whatever reason it gives', (t) => {
   for (const reason of REFUSE_REASONS) {
     const alpha = atDialer('unproven', 'listed')
     t.is(alpha.receive(LINK, { kind: 'refuse', reason, text: 'a lie' }), DISTRUSTED)
@@ -235,7 +235,7 @@ test('J12: an unproven REFUSE becomes the diagnosis "not-proven", whatever its r
   }
 })
 
-test('J12: the REFUSE of a proven peer counts, also that of a seed', (t) => {
+test('J12: a REFUSE from an authenticated peer or seed causes link-refused', (t) => {
   for (const knows of ['listed', 'target', 'seed']) {
     const alpha = atDialer('unproven', knows)
     const refuse = { kind: 'refuse', reason: 'name-taken', text: 'no' }
@@ -243,13 +243,13 @@ test('J12: the REFUSE of a proven peer counts, also that of a seed', (t) => {
   }
 })
 
-test('J12: a proven seed cannot make a member of another name with its WELCOME', (t) => {
+test("J12: an authenticated seed's WELCOME is ignored if its name differs from the certificate", (t) => {
   const alpha = atDialer('proven', 'seed')
   t.is(alpha.receive(LINK, welcome({ name: 'charlie' })), '')
   t.regex(alpha.receive(LINK, welcome()), /member-joined/)
 })
 
-test('J12: a revocation voids the messages behind it in the same frame', (t) => {
+test('J12: a WELCOME is ignored if a revocation of its sender precedes it in the same frame', (t) => {
   for (const knows of ['listed', 'seed']) {
     const alpha = atDialer('unproven', knows)
     const revocations = { kind: 'revocations', statements: [alpha.authority.revoke('bravo')] }
@@ -257,14 +257,14 @@ test('J12: a revocation voids the messages behind it in the same frame', (t) => 
   }
 })
 
-test('J12: a proof does not outlast its connection', (t) => {
+test('J12: a peer must authenticate again after a reconnect before its messages are accepted', (t) => {
   const alpha = atDialer('proven', 'listed')
   alpha.core.linkDown(alpha.now, LINK, 'closed')
   alpha.connect()
   t.is(alpha.receive(LINK, welcome(), reply(1)), '')
 })
 
-test('J12: expiry is judged again at the next handshake, but a revocation is final', (t) => {
+test('J12: an expired certificate is accepted again if the clock is set back, but a revoked one is not', (t) => {
   for (const [invalidate, state] of [
     ['expire', 'open'],
     ['revoke', 'refused'],
@@ -276,7 +276,7 @@ test('J12: expiry is judged again at the next handshake, but a revocation is fin
   }
 })
 
-test('J12: a revoked member dies although it accepts connections, also if only its session was proven', (t) => {
+test('J12: a revoked member is marked dead although its address still accepts connections', (t) => {
   for (const alpha of [atDialer('proven', 'listed'), atListener('proven')]) {
     alpha.core.linkDown(alpha.now, LINK, 'reset')
     alpha.connect()
@@ -290,7 +290,7 @@ test('J12: a revoked member dies although it accepts connections, also if only i
   }
 })
 
-test('J12: the void certificate of a member says nothing about a peer with another key', (t) => {
+test('J12: a peer that shows a revoked certificate for another key is reported as not-proven, not as revoked', (t) => {
   const alpha = new Alpha()
   alpha.revoke()
   alpha.core.linkUp(alpha.now, LINK, alpha.credentials.own.curveKey)
@@ -298,7 +298,7 @@ test('J12: the void certificate of a member says nothing about a peer with anoth
   t.like(alpha.peer.link, { trust: 'unproven', problem: { reason: 'not-proven' } })
 })
 
-test('J12: a HELLO that waits for its name is not admitted once its certificate is void', (t) => {
+test('J12: a HELLO that waits on a name conflict is not admitted if its certificate is revoked or expires', (t) => {
   for (const invalidate of ['revoke', 'expire']) {
     const alpha = atListener('proven')
     t.is(alpha.receive(OTHER_SESSION, alpha.signedHello(OTHER_SESSION, { incarnation: 2 })), '>heartbeat')
@@ -308,7 +308,7 @@ test('J12: a HELLO that waits for its name is not admitted once its certificate 
   }
 })
 
-test('J6: a forged revocation ends its list, so that strangers cause few signature checks', (t) => {
+test('J6: the rest of a revocation list is ignored after a forged entry, to limit signature checks', (t) => {
   const alpha = new Alpha()
   const statements = [Authority.create('test').revoke('bravo'), alpha.authority.revoke('bravo')]
   t.is(alpha.receive(SESSION, { kind: 'revocations', statements }), '')

@@ -21,7 +21,7 @@ function faultOf(text: string): string {
   return result.ok ? '' : result.message
 }
 
-test('J1: an invitation is one line of text, and has all that a node needs', (t) => {
+test("J1: an invitation is one line of text with the authority's key, a certificate and the seeds", (t) => {
   t.regex(line, /^zmqnet-invite-1\.[\w-]+$/)
   const { authority, certificate, seeds } = read(line)
   const content = readCertificate(certificate, { authority, network: 'plant', verify: verifySignature })
@@ -29,7 +29,7 @@ test('J1: an invitation is one line of text, and has all that a node needs', (t)
   t.deepEqual(seeds, [`${content?.curveKey}@10.0.0.1:7001`])
 })
 
-test('J1: later invitations have the addresses of earlier nodes, and the newest key of each', (t) => {
+test('J1: an invitation lists previously invited nodes as seeds, each with its newest key', (t) => {
   const authority = Authority.create('plant')
   const keyOf = (text: string): string => read(text).seeds[0]?.split('@')[0] ?? ''
   const first = keyOf(authority.invite('alpha', { address: 'alpha.example:7001' }).line)
@@ -41,7 +41,7 @@ test('J1: later invitations have the addresses of earlier nodes, and the newest 
   t.deepEqual(read(authority.invite('ops', { client: true }).line).seeds, [`${second}@alpha.example:7001`])
 })
 
-test('an invitation may be broken into lines, as mail programs do it', (t) => {
+test('readInvitation accepts an invitation that a mail program has wrapped into several lines', (t) => {
   t.is(faultOf(`\n ${line.replace(/.{76}/g, '$&\r\n')}\n`), '')
   t.true(isInvitation(`  ${line}`))
   t.false(isInvitation('./alpha.invite'))
@@ -49,21 +49,22 @@ test('an invitation may be broken into lines, as mail programs do it', (t) => {
 
 for (const [what, text, expected] of [
   ['empty', ' \n', 'is empty'],
-  ['no invitation', 'hello', 'is not a line that "zmqnet keys invite" printed'],
+  ['not an invitation', 'hello', 'is not a line that "zmqnet keys invite" printed'],
   ['of a later version', line.replace('-1.', '-2.'), 'was made by another version of zmqnet'],
   ['cut short', line.slice(0, -9), 'is cut short: copy the whole line'],
-  ['only its beginning', 'zmqnet-inv', 'is not a line that "zmqnet keys invite" printed'],
-  ['without any content', 'zmqnet-invite-1.', 'is cut short: copy the whole line'],
+  ['only a part of the prefix', 'zmqnet-inv', 'is not a line that "zmqnet keys invite" printed'],
+  ['only the prefix', 'zmqnet-invite-1.', 'is cut short: copy the whole line'],
   [
     'damaged',
     `${line.slice(0, 500)}${line[500] === 'A' ? 'B' : 'A'}${line.slice(501)}`,
     'is damaged: copy it again',
   ],
 ] as const) {
-  test(`J7: of an invitation that is ${what}, the fault says so`, (t) => t.is(faultOf(text), expected))
+  test(`J7: readInvitation returns a specific error message for a text that is ${what}`, (t) =>
+    t.is(faultOf(text), expected))
 }
 
-test('J7: every cut and every damaged character is noticed', (t) => {
+test('J7: readInvitation rejects every truncation and a changed character at every position', (t) => {
   const accepted: string[] = []
   for (let at = 0; at < line.length; at += 1) {
     const damaged = `${line.slice(0, at)}${line[at] === 'x' ? 'y' : 'x'}${line.slice(at + 1)}`
@@ -72,7 +73,7 @@ test('J7: every cut and every damaged character is noticed', (t) => {
   t.deepEqual(accepted, [])
 })
 
-test('an authority comes back from its file, and shows its secret nowhere else', (t) => {
+test('Authority round-trips through its file, and hides its secret from inspect and JSON.stringify', (t) => {
   const authority = Authority.create('plant')
   authority.invite('alpha', { address: '10.0.0.1:7001' })
   authority.revoke('bravo')
@@ -85,7 +86,7 @@ test('an authority comes back from its file, and shows its secret nowhere else',
   t.false(JSON.stringify(authority).includes(secret))
 })
 
-test('an authority says what is wrong with a file, a name or an address', (t) => {
+test('Authority throws CONFIG for an invalid file, network name, node name, address or expiry', (t) => {
   const config = (message: RegExp) => ({ code: 'CONFIG', message })
   t.throws(() => Authority.parse('{'), config(/^This is not the file of an authority/))
   t.throws(() => Authority.parse('{"network":"plant"}'), config(/^This is not the file of an authority/))
@@ -96,7 +97,7 @@ test('an authority says what is wrong with a file, a name or an address', (t) =>
   t.throws(() => plant.invite('alpha', { until: new Date() }), config(/give "until" in milliseconds/))
 })
 
-test('a line that is signed but has wrong content counts as damaged, and causes no exception', (t) => {
+test('readInvitation reports a validly signed invitation with invalid content as damaged, without throwing', (t) => {
   const { publicKey: authority, sign } = signerOf(newSecret())
   const signed = (json) => {
     const content = Buffer.from(json)

@@ -12,7 +12,7 @@ const issuer = { authority, network: 'plant', verify: verifySignature }
 const revoke = (name: string, before: number, network = 'plant'): Statement =>
   signStatement('zmqnet revocation 1', { network, name, before }, sign)
 
-test('J2: a name that ends in * covers the longer names that begin so', (t) => {
+test('J2: a name pattern ending in * covers only longer names with that prefix', (t) => {
   for (const [pattern, name, expected] of [
     ['alpha', 'alpha', true],
     ['alpha', 'alpha-2', false],
@@ -30,7 +30,7 @@ test('J2: a name that ends in * covers the longer names that begin so', (t) => {
     t.is(covers(pattern, name), expected, `${pattern} ${name}`)
 })
 
-test('J6: revocations that arrive in any order, repeated and old, leave the same set', (t) => {
+test('J6: RevocationList converges to the same set for any order and duplication of revocations', (t) => {
   const all = ['a', 'a1', 'a1x', 'b', 'a*', 'a1*', '*'].flatMap((name) =>
     [1, 2, 3, 4].map((before) => revoke(name, before)),
   )
@@ -57,7 +57,7 @@ test('J6: revocations that arrive in any order, repeated and old, leave the same
   t.pass()
 })
 
-test('J6: the newest one for a name counts, and one for more names includes the others', (t) => {
+test('J6: RevocationList keeps the newest revocation for a name, and a wildcard replaces those it covers', (t) => {
   const revocations = new RevocationList(issuer)
   t.true(revocations.learn(revoke('worker-1', 5)))
   t.false(revocations.learn(revoke('worker-1', 5)), 'nothing new')
@@ -70,7 +70,7 @@ test('J6: the newest one for a name counts, and one for more names includes the 
   t.is(revocations.voidUntil('worker-1'), 9)
 })
 
-test('J6: what another authority signed, for another network or for another purpose, revokes nobody', (t) => {
+test('J6: RevocationList ignores malformed statements, and those of another authority, network or type', (t) => {
   const revocations = new RevocationList(issuer)
   const stranger = signerOf(newSecret())
   const key = curvePairOf(newSecret()).publicKey
@@ -87,7 +87,7 @@ test('J6: what another authority signed, for another network or for another purp
   t.is(revocations.statements.length, 0)
 })
 
-test(`a node keeps at most ${MAX_REVOCATIONS} revocations, and takes one that replaces others`, (t) => {
+test(`a RevocationList with ${MAX_REVOCATIONS} entries accepts a new one only if it replaces others`, (t) => {
   const revocations = new RevocationList(issuer)
   for (let index = 0; index < MAX_REVOCATIONS; index += 1) revocations.learn(revoke(`old-${index}`, 1))
   t.false(revocations.learn(revoke('alpha', 1)))

@@ -17,7 +17,7 @@ function namesOf(levels: string[], depth: number): string[] {
   return [...levels, ...namesOf(levels, depth - 1).flatMap((rest) => levels.map((top) => `${top}/${rest}`))]
 }
 
-test('J2: a scope permits a filter exactly when it matches each topic that the filter matches', (t) => {
+test('J2: a subscribe scope permits a filter only if it matches every topic that the filter matches', (t) => {
   const isValid = (name) => validateFilter(name) === undefined
   const topics = namesOf(['a', 'b', ''], 4).filter(isValid)
   const matches = namesOf(['a', '', '+', '#'], 3)
@@ -39,12 +39,12 @@ test('J2: a scope permits a filter exactly when it matches each topic that the f
   t.deepEqual(wrong, ['/+/# /#', '+/+/# /#'])
 })
 
-test('no scope permits a name that is not valid', (t) => {
+test('even the subscribe scope "#" refuses an invalid or reserved filter', (t) => {
   for (const name of ['$SYS/a', '$share/g/a', '', 'a/#/b', 'a+', '\ud83d', undefined, 7, ['a'], {}])
     t.regex(refusal({ subscribe: ['#'] }, [{ kind: 'subscribe', name }]), /the name is not valid/)
 })
 
-test('a prefix is plain text, in which case and Unicode forms differ', (t) => {
+test('scopes compare names literally, without case folding, Unicode normalization or wildcards in key prefixes', (t) => {
   for (const key of ['caf\u00e9/', 'caf\u00e9/😀', 'caf\u00e9/../x'])
     t.true(permits('read', 'caf\u00e9/', key))
   for (const key of ['cafe\u0301/', 'Caf\u00e9/', 'caf\u00e9', '/caf\u00e9/', ''])
@@ -53,18 +53,18 @@ test('a prefix is plain text, in which case and Unicode forms differ', (t) => {
   t.false(permits('publish', 'caf\u00e9/#', 'cafe\u0301/a'))
 })
 
-test('a scope meets only needs of its kind, except that writing includes reading', (t) => {
+test('a scope permits only its own kind of operation, except that write includes read', (t) => {
   const kinds = ['publish', 'subscribe', 'read', 'write']
   const met = (scope) => kinds.filter((kind) => !refusal({ [scope]: ['a'] }, [{ kind, name: 'a' }]))
   t.deepEqual(kinds.map(met), [['publish'], ['subscribe'], ['read'], ['read', 'write']])
   t.deepEqual(met('group'), [])
 })
 
-test('a request that names no need is refused', (t) => {
+test('scopeRefusal refuses a request that declares no topic or key to check', (t) => {
   t.regex(refusal({ publish: ['#'] }, []), /no scope permits this request/)
 })
 
-test('a refusal is printable, and fits into a Reject for the longest name', (t) => {
+test('the message of scopeRefusal is printable and fits into a REJECT, even for the longest name', (t) => {
   for (const letter of ['\u2028', "'", '€']) {
     const text = refusal({}, [{ kind: 'publish', name: letter.repeat(1024) }])
     t.true(Buffer.byteLength(text) < MAX_TEXT_BYTES - 64 && !text.includes('\u2028'))
@@ -77,14 +77,14 @@ function certificateOf(options) {
   return { allow, scopes }
 }
 
-test('with scopes, allow is empty by default and always in the certificate', (t) => {
+test('an invitation with scopes has an empty allow list by default, and its certificate stores both', (t) => {
   t.deepEqual(certificateOf({}), { allow: ['message', 'status', 'services'], scopes: undefined })
   t.deepEqual(certificateOf({ read: ['a/'] }), { allow: [], scopes: { read: ['a/'] } })
   t.deepEqual(certificateOf({ publish: [] }), { allow: [], scopes: { publish: [] } })
   t.deepEqual(certificateOf({ write: ['a/'], allow: ['store.read', 'z*'] }).allow, ['store.read', 'z*'])
 })
 
-test('an authority refuses scopes that are not valid, void or too large, and records nothing', (t) => {
+test('Authority.invite throws CONFIG for invalid, redundant or oversized scopes, and records no invitation', (t) => {
   const authority = Authority.create('shop')
   const many = (count, length) => Array.from({ length: count }, (_, index) => `${index}`.padEnd(length, 'x'))
   for (const [options, message] of [

@@ -15,7 +15,7 @@ function offer(transfer: number, totalBytes: number, head: BodyMessage = request
   return { kind: 'offer', transfer, totalBytes, head: { ...head, body: EMPTY }, isRepeat: false }
 }
 
-test('K15: one connection has memory for two of the largest bodies, and the third waits without any', (t) => {
+test('K15: a connection buffers two maximum-size bodies, and a third gets no credit until memory is free', (t) => {
   const right = new End()
   right.receive(0, [offer(1, MAX_BODY_BYTES), offer(2, MAX_BODY_BYTES), offer(3, MAX_BODY_BYTES)])
   t.deepEqual(right.take().map(wordOf), ['credit 0/0 back'])
@@ -31,7 +31,7 @@ test('K15: one connection has memory for two of the largest bodies, and the thir
   )
 })
 
-test('K8: whoever waits is served at the end, in full', (t) => {
+test('K8: a transfer that waits for receiver memory completes once another one is withdrawn', (t) => {
   const [left, right] = [new End(), new End()]
   right.receive(0, [offer(101, MAX_BODY_BYTES), offer(102, MAX_BODY_BYTES)])
   right.take()
@@ -46,7 +46,7 @@ test('K8: whoever waits is served at the end, in full', (t) => {
   t.deepEqual(Uint8Array.from(right.arrived[0]?.body.bytes ?? []), bodyOfBytes(100).bytes)
 })
 
-test('K15: all connections of a node share one bound', (t) => {
+test('K15: incoming transfers on all connections of a node share one memory limit', (t) => {
   const half = MAX_INCOMING_BYTES / 2
   const right = new End(half)
   right.receive(0, [offer(1, half)], connection(1))
@@ -57,7 +57,7 @@ test('K15: all connections of a node share one bound', (t) => {
   t.deepEqual(right.take().map(wordOf), ['credit 0/30 back'])
 })
 
-test('K15: of more than 16 on a connection, a request is refused and a reply declined', (t) => {
+test('K15: beyond 16 incoming transfers on a connection, an OFFER is declined and its request rejected as overloaded', (t) => {
   const right = new End()
   for (let transfer = 1; transfer <= MAX_INCOMING_PER_CONNECTION; transfer += 1)
     right.receive(0, [offer(transfer, 30)])
@@ -73,7 +73,7 @@ test('K15: of more than 16 on a connection, a request is refused and a reply dec
   t.is(right.judged.length, 19, 'each was judged: one that was seen before must not be told that nothing ran')
 })
 
-test('K16: a peer that offers and never sends is forgotten after 10 seconds', (t) => {
+test('K16: an incoming transfer that gets no chunk for 10 s is declined, and its memory is freed', (t) => {
   const right = new End()
   right.receive(0, [offer(1, MAX_BODY_BYTES, send(1)), offer(2, MAX_BODY_BYTES, reply(1))])
   right.receive(0, [offer(3, MAX_BODY_BYTES, send(2))])
@@ -95,7 +95,7 @@ test('K16: a peer that offers and never sends is forgotten after 10 seconds', (t
   t.true(right.hasAllMemory(20_000))
 })
 
-test('K16: progress puts the end off, and repeated offers without progress do not', (t) => {
+test('K16: a chunk extends the idle timeout of an incoming transfer, but a repeated OFFER does not', (t) => {
   const right = new End()
   right.receive(0, [offer(1, 100, send(1)), offer(2, 100, send(2))])
   right.receive(6_000, [{ kind: 'chunk', transfer: 1, offset: 0, body: bodyOfBytes(10) }])
@@ -106,7 +106,7 @@ test('K16: progress puts the end off, and repeated offers without progress do no
   t.is(right.transfers.deadline, 16_000)
 })
 
-test('K16: a request is declined when its time is over', (t) => {
+test("K16: the incoming transfer of a request is declined at the request's deadline", (t) => {
   const right = new End()
   right.receive(0, [offer(1, 100, request(1, { deadlineAt: 700 }))])
   right.take()
@@ -115,7 +115,7 @@ test('K16: a request is declined when its time is over', (t) => {
   t.deepEqual(right.take().map(wordOf), ['decline 1'])
 })
 
-test('K17: a connection that is gone leaves nothing behind at either side', (t) => {
+test('K17: dropping a connection frees its transfers, timers and memory at both ends', (t) => {
   const [left, right] = [new End(), new End()]
   for (let sequence = 1; sequence <= 6; sequence += 1)
     left.send(0, request(sequence, { body: bodyOfBytes(1000) }))
@@ -129,7 +129,7 @@ test('K17: a connection that is gone leaves nothing behind at either side', (t) 
   t.true(right.hasAllMemory(0))
 })
 
-test('what did not leave in full is given back when the connection is gone', (t) => {
+test('dropping a connection emits transfer-unsent only for bodies that were not completely sent', (t) => {
   const left = new End()
   left.send(0, request(1, { body: bodyOfBytes(30) }))
   left.send(0, send(1, { body: bodyOfBytes(25) }))
@@ -140,7 +140,7 @@ test('what did not leave in full is given back when the connection is gone', (t)
   t.is(left.events.length, 1, 'the other one may have arrived')
 })
 
-test('a chunk that comes back as unsent proves that the body did not arrive', (t) => {
+test("transfer-unsent is emitted if the transport returns a body's last chunk as unsent", (t) => {
   const left = new End()
   left.send(0, send(1, { body: bodyOfBytes(25) }))
   left.receive(0, [{ kind: 'credit', transfer: 1, receivedBytes: 0, limitBytes: 25, goBack: false }])
@@ -152,7 +152,7 @@ test('a chunk that comes back as unsent proves that the body did not arrive', (t
   t.like(left.events, [{ kind: 'transfer-unsent', cause: 'down', message: { kind: 'send' } }])
 })
 
-test('unless another copy of it may have left before', (t) => {
+test('transfer-unsent is not emitted for a returned chunk if an earlier copy of it may have been sent', (t) => {
   const left = new End()
   left.send(0, send(1, { body: bodyOfBytes(25) }))
   left.receive(0, [{ kind: 'credit', transfer: 1, receivedBytes: 0, limitBytes: 25, goBack: false }])
@@ -165,7 +165,7 @@ test('unless another copy of it may have left before', (t) => {
   t.deepEqual(left.events, [])
 })
 
-test('a chunk for which the queue had no room is sent again after the next silence', (t) => {
+test('a transfer whose chunks were dropped by a full send queue completes after the retransmission timeout', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, send(1, { body: bodyOfBytes(25) }))
   const [first, ...others] = left.take()
@@ -177,7 +177,7 @@ test('a chunk for which the queue had no room is sent again after the next silen
   t.is(right.arrived.length, 1)
 })
 
-test('K17: whoever loses interest withdraws, and knows whether all of it may have arrived', (t) => {
+test('K17: withdraw() cancels an outgoing transfer and returns how many attempts certainly did not arrive', (t) => {
   const left = new End()
   const body = bodyOfBytes(30)
   left.send(0, request(1, { body }))
@@ -193,7 +193,7 @@ test('K17: whoever loses interest withdraws, and knows whether all of it may hav
   t.is(left.count, 0)
 })
 
-test('K17: what waits for its turn is withdrawn without a word', (t) => {
+test('K17: withdrawing a transfer that is still queued sends no WITHDRAW message', (t) => {
   const left = new End()
   for (let sequence = 1; sequence <= 5; sequence += 1) left.send(0, send(sequence, { body: bodyOfBytes(30) }))
   left.take()
@@ -201,7 +201,7 @@ test('K17: what waits for its turn is withdrawn without a word', (t) => {
   t.deepEqual(left.take(), [])
 })
 
-test('a message expires while it waits for its turn, or on its way', (t) => {
+test('an outgoing transfer is canceled when its message expires, whether it is queued or in progress', (t) => {
   const left = new End()
   for (let sequence = 1; sequence <= 5; sequence += 1)
     left.send(0, send(sequence, { body: bodyOfBytes(30), expiresAt: sequence === 5 ? 300 : 400 }))
@@ -214,7 +214,7 @@ test('a message expires while it waits for its turn, or on its way', (t) => {
   t.is(left.count, 0)
 })
 
-test('replies beyond two of the largest are not taken, and room is told when half of them are over', (t) => {
+test('outgoing replies are limited to two maximum-size bodies, and transfer-room is emitted when they drain', (t) => {
   const left = new End()
   const right = new End()
   const take = (sequence: number, sizeBytes: number): boolean =>
@@ -239,7 +239,7 @@ test('replies beyond two of the largest are not taken, and room is told when hal
   t.deepEqual([rooms(), left.count, right.count], [1, 0, 0])
 })
 
-test('replies that are dropped with their connection take no room on it any more', (t) => {
+test('dropping a connection frees the capacity that its outgoing reply transfers used', (t) => {
   const left = new End()
   for (let round = 1; round <= 3; round += 1) {
     for (const sequence of [1, 2])

@@ -27,7 +27,7 @@ function pairOf({ takesBursts = true, maxBodyBytes = 64 * MIB } = {}) {
   return { sender, receiver }
 }
 
-test('K23: credits that come at once widen the window, and evenly spaced ones do not', (t) => {
+test('K23: BurstWindow widens when credits arrive in bursts, but not when they are evenly spaced', (t) => {
   t.is(windowAfter([400, 400]), 5)
   t.is(windowAfter(Array(16).fill(400)), 12)
   t.is(windowAfter([400, 400, 800, 800, 1200, 1200]), 1, 'a busy process on a full link')
@@ -36,12 +36,12 @@ test('K23: credits that come at once widen the window, and evenly spaced ones do
   t.is(windowAfter([8000, 8000]), 0.25)
 })
 
-test('K23: the wide window ends after 2 s, and when credits flow without a pause', (t) => {
+test('K23: BurstWindow returns to 0 after 2 s without credits, or when credits arrive continuously', (t) => {
   t.is(windowAfter([400, 400], 2400), 0)
   t.is(windowAfter(Array.from({ length: 50 }, (_, index) => 400 + 10 * index)), 0)
 })
 
-test('K23: only a receiver that takes bursts gets chunks beyond its credit', (t) => {
+test('K23: chunks are sent beyond the credit only to a receiver that supports bursts', (t) => {
   const chunks = [true, false].map((takesBursts) => {
     const { sender } = pairOf({ takesBursts })
     sender.send(400, sendOf(2, 4 * MIB))
@@ -50,7 +50,7 @@ test('K23: only a receiver that takes bursts gets chunks beyond its credit', (t)
   t.deepEqual(chunks, [32, 4])
 })
 
-test('K24: a message does not overtake an earlier one that has to wait for memory', (t) => {
+test('K24: a large one-way message does not overtake an earlier one that waits for receiver memory', (t) => {
   const { sender, receiver } = pairOf({ maxBodyBytes: 2 * MIB })
   for (const [index, size] of [2, 1, 2, 1 / 64, 0.5].entries())
     sender.send(400, sendOf(index + 2, size * MIB))
@@ -65,7 +65,7 @@ test('K24: a message does not overtake an earlier one that has to wait for memor
   )
 })
 
-test('K24: without a wide window, a message waits until the earlier one has left', (t) => {
+test('K24: without a burst window, a large one-way message is offered only after the previous one is sent', (t) => {
   const { sender } = pairOf({ takesBursts: false })
   for (const sequence of [2, 3]) sender.send(400, sendOf(sequence, MIB))
   t.is(sender.takeOf('offer').length, 1)

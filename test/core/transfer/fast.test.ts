@@ -50,7 +50,7 @@ test('K7: chunks and windows are large only while the connection is fast', (t) =
   t.deepEqual(pair.carry(100), { chunks: [128], inFlight: 512 })
 })
 
-test('K6: large chunks stay within the credit of a receiver that keeps its window', (t) => {
+test('K6: large chunks stay within the credit of a receiver that does not enlarge its window', (t) => {
   const pair = new Pair(PLAIN_PACE)
   pair.carry(1)
   t.deepEqual(pair.carry(1), { chunks: [512], inFlight: 512 })

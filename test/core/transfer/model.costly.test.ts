@@ -107,7 +107,7 @@ const weathers = fc.record({
 
 const sizes = fc.array(fc.integer({ min: 25, max: 400 }), { minLength: 1, maxLength: 8 })
 
-test('K11: in any weather a body arrives as it was, or its owner is told, and nothing is left', (t) => {
+test('K11: under loss, duplication and delay, a body arrives intact at most once, and no transfer leaks', (t) => {
   let arrived = 0
   let offered = 0
   fc.assert(
@@ -146,7 +146,7 @@ test('K11: in any weather a body arrives as it was, or its owner is told, and no
   t.true(arrived > offered * 0.7, `${arrived} of ${offered} arrived`)
 })
 
-test('K9: on a calm connection every body arrives, and each byte is sent once', (t) => {
+test('K9: on a lossless connection, every body arrives and each byte is sent once', (t) => {
   fc.assert(
     fc.property(sizes, fc.nat(1000), (bytes, seed) => {
       const run = new Run({ loss: 0, duplicate: 0, maxDelayMs: 0, seed })

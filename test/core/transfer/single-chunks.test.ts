@@ -47,7 +47,7 @@ class Pair {
   }
 }
 
-test('K20: a body is a single chunk up to the limit, and up to twice what was confirmed', (t) => {
+test('K20: a body is sent as a single chunk up to SINGLE_CHUNK_BYTES and twice the size confirmed so far', (t) => {
   const pair = new Pair()
   t.true(pair.carry(MIB))
   t.false(pair.carry(2 * MIB + 1))
@@ -55,7 +55,7 @@ test('K20: a body is a single chunk up to the limit, and up to twice what was co
   t.false(pair.carry(SINGLE_CHUNK_BYTES + 1))
 })
 
-test('K20: an earlier release, and a connection whose frames are still cut, get no single chunk', (t) => {
+test('K20: a body is not sent as a single chunk to an older release or on an unmeasured connection', (t) => {
   t.false(new Pair({ takesSingleChunks: false }).carry(MIB))
   t.false(new Pair({ hasMark: false }).carry(MIB))
 })
@@ -68,7 +68,7 @@ test('K20: single chunks stop after one slow transfer, and begin again after a f
   )
 })
 
-test('K20: a proof ends after 2 s, also when slower transfers go on', (t) => {
+test('K20: single chunks stop 2 s after the last fast transfer, even if slower transfers continue', (t) => {
   const idle = new Pair()
   idle.now += 2000
   t.false(idle.carry(MIB))
@@ -77,7 +77,7 @@ test('K20: a proof ends after 2 s, also when slower transfers go on', (t) => {
   t.deepEqual([singles[0], singles.at(-1)], [true, false])
 })
 
-test('K20: at most 4 MiB of single chunks are unconfirmed', (t) => {
+test('K20: at most 4 MiB of single-chunk bodies are in flight without confirmation', (t) => {
   const pair = new Pair()
   pair.carry(SINGLE_CHUNK_BYTES)
   for (let count = 0; count < 6; count += 1) pair.offer(Buffer.alloc(SINGLE_CHUNK_BYTES))
@@ -88,7 +88,7 @@ test('K20: at most 4 MiB of single chunks are unconfirmed', (t) => {
   t.true(pair.receiver.hasAllMemory(pair.now))
 })
 
-test('only the next chunk of an open transfer has a place, which is a part of the body', (t) => {
+test("placeOf returns a view into the body's buffer only for the next expected chunk of an open transfer", (t) => {
   const { sender, receiver, now } = new Pair()
   const bytes = Buffer.alloc(2 * MIB, 'zmqnet')
   sender.send(now, { kind: 'reply', sequence: 9, body: { type: 'raw', bytes } })
@@ -120,7 +120,7 @@ test('K20: a single chunk that is lost is sent again in ordinary chunks', (t) =>
   t.true(bytes.equals(receiver.arrived[0]?.body.bytes as Uint8Array))
 })
 
-test('K22: a larger body has chunks of 1 MiB, and a window of 2 MiB', (t) => {
+test('K22: on a fast connection, a 4 MiB body is sent in chunks of 1 MiB with a window of 2 MiB', (t) => {
   const { sender, receiver, now } = new Pair()
   const bytes = Buffer.alloc(4 * MIB + 5, 'zmqnet!')
   sender.send(now, { kind: 'reply', sequence: 9, body: { type: 'raw', bytes } })
@@ -134,13 +134,13 @@ test('K22: a larger body has chunks of 1 MiB, and a window of 2 MiB', (t) => {
   t.true(bytes.equals(receiver.arrived[0]?.body.bytes as Uint8Array))
 })
 
-test('K22: credit for the first window is no sign of a slow link', (t) => {
+test('K22: the credit for the first window of a large body does not mark the connection as loaded', (t) => {
   const pair = new Pair()
   pair.carry(2 * MIB)
   t.false(pair.sender.transfers.isLoaded(pair.now))
 })
 
-test('K22: an earlier release, a watched call and a slow link keep their smaller chunks', (t) => {
+test('K22: chunks stay below 1 MiB for an older release, a call with progress reports, or a slow link', (t) => {
   const [watched, slow] = [new Pair(), new Pair()]
   watched.sender.transfers.send(LINE, { kind: 'watch', sequence: 2 })
   slow.carry(MIB, 100)
@@ -151,7 +151,7 @@ test('K22: an earlier release, a watched call and a slow link keep their smaller
   t.deepEqual(sizes, [MIB / 2, MIB / 2, MIB / 8])
 })
 
-test('K22: at most 4 MiB are unconfirmed, and a third body does not wait for the end of two', (t) => {
+test('K22: at most 4 MiB are in flight, and small bodies do not wait for two large ones to finish', (t) => {
   const pair = new Pair()
   const { sender, receiver, now } = pair
   for (const size of [16, 16, 1, 3, 3]) pair.offer(Buffer.alloc(size * MIB))
@@ -166,12 +166,12 @@ test('K22: at most 4 MiB are unconfirmed, and a third body does not wait for the
   )
 })
 
-test('K22: a body whose connection turns slow on the way arrives without a pause', (t) => {
+test('K22: a body arrives without a retransmission timeout if its connection becomes slow during the transfer', (t) => {
   const pair = new Pair()
   t.false(pair.carry(8 * MIB, 200))
 })
 
-test('K22: after a loss, the body continues in ordinary chunks', (t) => {
+test('K22: after a 1 MiB chunk is lost, the transfer continues in ordinary chunks', (t) => {
   const { sender, receiver, now } = new Pair()
   const bytes = Buffer.alloc(4 * MIB, 'zmqnet!')
   sender.send(now, { kind: 'reply', sequence: 9, body: { type: 'raw', bytes } })
@@ -185,7 +185,7 @@ test('K22: after a loss, the body continues in ordinary chunks', (t) => {
   t.true(bytes.equals(receiver.arrived[0]?.body.bytes as Uint8Array))
 })
 
-test('K3, K20: a single chunk that is not wanted is dropped', (t) => {
+test('K3, K20: a single-chunk body that the receiver declines is dropped, and leaves no transfer', (t) => {
   const pair = new Pair()
   pair.receiver.wants = () => false
   pair.offer(Buffer.alloc(MIB))
@@ -193,13 +193,13 @@ test('K3, K20: a single chunk that is not wanted is dropped', (t) => {
   t.is(pair.receiver.arrived.length + pair.sender.count + pair.receiver.count, 0)
 })
 
-test('K21: an earlier release gets no WATCH', (t) => {
+test('K21: WATCH is not sent to a peer that runs an older release', (t) => {
   const { sender } = new Pair({ takesSingleChunks: false })
   sender.transfers.send(LINE, { kind: 'watch', sequence: 1 })
   t.deepEqual(sender.take(), [])
 })
 
-test('K20: for 8 s, an unconfirmed single chunk explains why the receiver hears nothing', (t) => {
+test('K20: awaitsWideChunk is true for 8 s while a single-chunk body is unconfirmed', (t) => {
   const pair = new Pair()
   const explains = (afterMs) => pair.sender.transfers.outgoing.awaitsWideChunk(pair.now + afterMs, LINE)
   t.false(explains(0))

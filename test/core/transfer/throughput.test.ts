@@ -10,7 +10,7 @@ function measured(sizeBytes: number, tookMs: number): ThroughputEstimator {
   return speed
 }
 
-test('K19: a connection may send whole what has arrived within 100 ms', (t) => {
+test('K19: ThroughputEstimator limits unfragmented messages to what the connection carries in 100 ms', (t) => {
   t.is(measured(300_000, 5).wholeBytes, 300_000)
   t.is(measured(300_000, 1000).wholeBytes, 30_000)
   t.is(measured(300_000, 4800).fragmentBytes, 2048)
@@ -18,7 +18,7 @@ test('K19: a connection may send whole what has arrived within 100 ms', (t) => {
   t.false(measured(600_000, 200).isFast)
 })
 
-test('K19: there is no mark while nothing is held back', (t) => {
+test('K19: ThroughputEstimator starts no measurement while its size limits do not constrain traffic', (t) => {
   const speed = new ThroughputEstimator()
   speed.sent(0, 1000, false)
   t.is(speed.takeMark(0, true), undefined)

@@ -7,7 +7,7 @@ import test from 'ava'
 import { connection, reply, request, send } from '../../support/samples.ts'
 import { bodyOfBytes, End, LINE, MAX_BODY_BYTES, PACE, settle, wordOf } from './scene.ts'
 
-test('K1: only bodies from the size on which they are cut become transfers', (t) => {
+test('K1: only a body at or above the size threshold is sent as a chunked transfer', (t) => {
   const left = new End()
   left.send(0, request(1, { body: bodyOfBytes(24) }))
   left.send(0, request(2, { body: bodyOfBytes(25) }))
@@ -19,7 +19,7 @@ for (const message of [
   reply(7, { type: 'msgpack', bytes: bodyOfBytes(333).bytes }),
   send(7, { body: bodyOfBytes(333) }),
 ]) {
-  test(`K5: a ${message.kind} arrives as it was, once, and nothing is left`, (t) => {
+  test(`K5: a chunked ${message.kind} arrives intact and once, and leaves no transfer, timer or buffer`, (t) => {
     const [left, right] = [new End(), new End()]
     left.send(0, message)
     settle(0, left, right)
@@ -35,7 +35,7 @@ for (const message of [
   })
 }
 
-test('K6: without credit only the first part follows, and with it as much as it allows', (t) => {
+test('K6: a sender sends only the initial chunks without credit, then as many as the credit allows', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(100) }))
   const first = left.take()
@@ -46,14 +46,14 @@ test('K6: without credit only the first part follows, and with it as much as it 
   t.deepEqual(left.take().map(wordOf), ['chunk 20-30', 'chunk 30-40', 'chunk 40-50'])
 })
 
-test('K6: a credit for all of a large body lets no more than a window leave', (t) => {
+test('K6: a sender keeps at most one window in flight, even with credit for the whole body', (t) => {
   const left = new End()
   left.send(0, request(1, { body: bodyOfBytes(1000) }))
   left.receive(0, [{ kind: 'credit', transfer: 1, receivedBytes: 10, limitBytes: 1000, goBack: false }])
   t.is(left.take().map(wordOf).at(-1), 'chunk 40-50')
 })
 
-test('K7: credit is given again at each half of the window, and at the end', (t) => {
+test('K7: the receiver sends a CREDIT after each half window and at the end of the body', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(100) }))
   const credits: string[] = []
@@ -65,7 +65,7 @@ test('K7: credit is given again at each half of the window, and at the end', (t)
   t.deepEqual(credits, ['credit 10/50', 'credit 30/70', 'credit 50/90', 'credit 70/100', 'credit 100/100'])
 })
 
-test('K3: what is not wanted is declined, and nothing of it is kept', (t) => {
+test('K3: an unwanted OFFER is answered with DECLINE, and both ends drop the transfer', (t) => {
   const [left, right] = [new End(), new End()]
   right.wants = () => false
   left.send(0, request(1, { body: bodyOfBytes(100) }))
@@ -78,7 +78,7 @@ test('K3: what is not wanted is declined, and nothing of it is kept', (t) => {
   t.deepEqual(left.take(), [])
 })
 
-test('K3: a body above the limit of the receiver is answered before a byte of it is kept', (t) => {
+test("K3: a body above the receiver's size limit is rejected as too-large before it is buffered", (t) => {
   const [left, right] = [new End(), new End(50)]
   left.send(0, request(1, { body: bodyOfBytes(51) }))
   right.receive(0, left.take())
@@ -88,7 +88,7 @@ test('K3: a body above the limit of the receiver is answered before a byte of it
   t.is(left.count + right.count, 0)
 })
 
-test('K9: a part that comes too early is asked for once for each gap', (t) => {
+test('K9: out-of-order chunks cause only one retransmission request for each gap', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(100) }))
   const [offer, , second] = left.take()
@@ -118,7 +118,7 @@ test('K9: a body arrives whole though each of its chunks is lost once', (t) => {
   t.is(right.arrived.length, 1)
 })
 
-test('K10: a credit of nothing is answered with withdraw, and all else of nothing is ignored', (t) => {
+test('K10: for an unknown transfer, CREDIT is answered with WITHDRAW and other messages are ignored', (t) => {
   const right = new End()
   right.receive(0, [
     { kind: 'chunk', transfer: 9, offset: 0, body: bodyOfBytes(10) },
@@ -130,7 +130,7 @@ test('K10: a credit of nothing is answered with withdraw, and all else of nothin
   t.deepEqual(right.events, [])
 })
 
-test('K10: the number of another connection is unknown', (t) => {
+test('K10: a DECLINE on another connection does not affect a transfer with the same number', (t) => {
   const left = new End()
   left.send(0, request(1, { body: bodyOfBytes(100) }))
   left.take()
@@ -138,7 +138,7 @@ test('K10: the number of another connection is unknown', (t) => {
   t.is(left.count, 1)
 })
 
-test('K11: silence repeats the offer, ever more slowly, and behind the chunks', (t) => {
+test("K11: an unanswered OFFER is repeated with backoff, until the reply's transfer is withdrawn", (t) => {
   const left = new End()
   left.send(0, reply(1, bodyOfBytes(100)))
   left.take()
@@ -153,7 +153,7 @@ test('K11: silence repeats the offer, ever more slowly, and behind the chunks', 
   t.deepEqual(left.take().map(wordOf), ['withdraw 1'])
 })
 
-test('K11: an offer that was lost is judged when it comes again, and the body arrives', (t) => {
+test('K11: a transfer whose OFFER was lost completes after the OFFER is repeated', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(100) }))
   const [, ...chunks] = left.take()
@@ -165,7 +165,7 @@ test('K11: an offer that was lost is judged when it comes again, and the body ar
   t.is(left.count + right.count, 0)
 })
 
-test('K11: an offer that is repeated after the end is judged anew', (t) => {
+test('K11: an OFFER that is repeated after the body has arrived can be declined, without a second delivery', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(30) }))
   right.receive(0, left.take())
@@ -180,7 +180,7 @@ test('K11: an offer that is repeated after the end is judged anew', (t) => {
   t.is(right.arrived.length, 1)
 })
 
-test('K12: what is still on its way is not sent again because of a repeated offer', (t) => {
+test('K12: a repeated OFFER does not cause chunks that are still in flight to be resent', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(100) }))
   const before = left.take()
@@ -195,7 +195,7 @@ test('K12: what is still on its way is not sent again because of a repeated offe
   t.deepEqual(left.take().map(wordOf), [], 'all that left before the repeated offer has arrived')
 })
 
-test('K13: a later attempt joins the transfer that is open', (t) => {
+test('K13: a retry of a large request reuses its open transfer', (t) => {
   const [left, right] = [new End(), new End()]
   const body = bodyOfBytes(100)
   left.send(0, request(1, { body }))
@@ -209,7 +209,7 @@ test('K13: a later attempt joins the transfer that is open', (t) => {
   t.like(right.arrived, [{ kind: 'request', attempt: 2 }])
 })
 
-test('K13: a later attempt that needs a new transfer asks before it sends anything', (t) => {
+test('K13: a retry that opens a new transfer sends only the OFFER until it gets credit', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(100), attempt: 2 }))
   const first = left.take()
@@ -220,7 +220,7 @@ test('K13: a later attempt that needs a new transfer asks before it sends anythi
   t.is(right.arrived.length, 1)
 })
 
-test('K13: an offer under a number that stands for something else is a violation', (t) => {
+test('K13: an OFFER that reuses a transfer number for another message is a protocol violation', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(100) }))
   const [offer] = left.take()
@@ -230,7 +230,7 @@ test('K13: an offer under a number that stands for something else is a violation
   t.is(right.count, 1)
 })
 
-test('four are open on a connection, the others wait for their turn in order', (t) => {
+test('at most four outgoing transfers are open on a connection, and the others are queued in order', (t) => {
   const [left, right] = [new End(), new End()]
   for (let sequence = 1; sequence <= 6; sequence += 1)
     left.transfers.send(LINE, request(sequence, { body: bodyOfBytes(30) }))
@@ -244,7 +244,7 @@ test('four are open on a connection, the others wait for their turn in order', (
   )
 })
 
-test('K16: who brings more than it offered loses the transfer', (t) => {
+test('K16: a chunk beyond the offered size is a protocol violation, and its transfer is declined', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(30) }))
   const [offer] = left.take()
@@ -255,7 +255,7 @@ test('K16: who brings more than it offered loses the transfer', (t) => {
   t.is(right.count, 0)
 })
 
-test('a receiver that confirms what was not sent breaks the protocol and changes nothing', (t) => {
+test('a CREDIT that confirms unsent bytes is a protocol violation, and releases no chunks', (t) => {
   const left = new End()
   left.send(0, request(1, { body: bodyOfBytes(100) }))
   left.take()
@@ -264,7 +264,7 @@ test('a receiver that confirms what was not sent breaks the protocol and changes
   t.deepEqual(left.take(), [])
 })
 
-test('both ends tell progress, up to the whole', (t) => {
+test('transfer-out and transfer-in events report progress up to the full body size', (t) => {
   const [left, right] = [new End(), new End()]
   left.send(0, request(1, { body: bodyOfBytes(60) }))
   settle(0, left, right)
@@ -280,7 +280,7 @@ test('both ends tell progress, up to the whole', (t) => {
   )
 })
 
-test('a body is not copied on its way out, and copied once on its way in', (t) => {
+test('a chunked body is not copied by the sender, and is assembled in one buffer by the receiver', (t) => {
   const [left, right] = [new End(), new End()]
   const body = bodyOfBytes(1000)
   left.send(0, request(1, { body }))

@@ -21,7 +21,7 @@ import { comparable, messageAt } from './arbitraries.ts'
 
 const NOW = 5_000
 
-test('B4: any run of messages comes back as it was, in its order', (t) => {
+test('B4: any list of messages round-trips through encodeBatch and decodeFrames in order', (t) => {
   fc.assert(
     fc.property(fc.array(messageAt(NOW), { maxLength: 20 }), (messages) => {
       const decoded = encodeBatch(messages, NOW).map((frames) => decodeFrames(frames, NOW))
@@ -32,7 +32,7 @@ test('B4: any run of messages comes back as it was, in its order', (t) => {
   )
 })
 
-test('B8: the estimate of a message is never below its encoded size', (t) => {
+test('B8: sizeOf never underestimates the encoded size of a message', (t) => {
   fc.assert(
     fc.property(messageAt(NOW), (message) => {
       const frames = pack(NOW, [message])
@@ -45,7 +45,7 @@ test('B8: the estimate of a message is never below its encoded size', (t) => {
   )
 })
 
-test('B8: a long run is cut into frames that are nearly full and never above 65,536 bytes', (t) => {
+test('B8: encodeBatch splits many messages into nearly full frames of at most 65,536 bytes', (t) => {
   const messages = Array.from({ length: 5_000 }, (_, index) => reply(index, 100))
   const packed = encodeBatch(messages, NOW)
   t.true(packed.every((frames) => frames.length === 1 && (frames[0]?.length ?? 0) <= FRAME_TARGET_BYTES))
@@ -53,14 +53,14 @@ test('B8: a long run is cut into frames that are nearly full and never above 65,
   t.deepEqual(sequencesOf(packed), [...messages.keys()])
 })
 
-test('B9: the largest frame has room for a body of exactly what travels whole with its envelope', (t) => {
+test('B9: MAX_FRAME_BYTES fits the largest unchunked body together with its envelope', (t) => {
   t.is(MAX_FRAME_BYTES, 1_114_112)
   const message: Message = { ...reply(Number.MAX_SAFE_INTEGER, 8_000) }
   const [frame] = pack(NOW, [message])
   t.true((frame?.length ?? 0) - 8_000 <= MAX_FRAME_BYTES - WHOLE_BODY_BYTES)
 })
 
-test('B52: a large body leaves as a second frame without a copy, between what stood before and after it', (t) => {
+test('B52: encodeBatch sends a large body as a second frame without a copy, and keeps the message order', (t) => {
   const large = reply(2, EXTERNAL_BODY_BYTES)
   const packed = encodeBatch([reply(1, 10), large, reply(3, 10)], NOW)
   t.deepEqual(
@@ -71,7 +71,7 @@ test('B52: a large body leaves as a second frame without a copy, between what st
   t.deepEqual(sequencesOf(packed), [1, 2, 3])
 })
 
-test('B52: a body one byte below the size for a second frame stays in the batch', (t) => {
+test('B52: a body one byte below EXTERNAL_BODY_BYTES stays inline in the batch', (t) => {
   t.false(isLarge(reply(1, EXTERNAL_BODY_BYTES - 1)))
   t.true(isLarge(reply(1, EXTERNAL_BODY_BYTES)))
   t.is(encodeBatch([reply(1, EXTERNAL_BODY_BYTES - 1), reply(2, 1)], NOW).length, 1)
@@ -87,7 +87,7 @@ test('B3: a frame may hold 4,096 envelopes and no more', (t) => {
   t.is(over.messages.length, 4096)
 })
 
-test('B3: a batch that fits by the estimate never has too many envelopes', (t) => {
+test('B3: encodeBatch never exceeds the envelope limit of a frame, even with 20,000 tiny messages', (t) => {
   const packed = encodeBatch(Array<Message>(20_000).fill({ kind: 'say-hello' }), NOW)
   const decoded = packed.map((frames) => decodeFrames(frames, NOW))
   t.true(decoded.every(({ malformed }) => malformed === undefined))
@@ -97,32 +97,32 @@ test('B3: a batch that fits by the estimate never has too many envelopes', (t) =
   )
 })
 
-test('B61: a body that is sent whole has at most 1 MiB', (t) => {
+test('B61: decodeFrames reports an unchunked body above 1 MiB as malformed', (t) => {
   const framesOf = (sizeBytes: number): readonly Uint8Array[] =>
     encodeBatch([reply(1, sizeBytes)], NOW)[0] ?? []
   t.is(decodeFrames(framesOf(1024 * 1024), NOW).messages.length, 1)
   t.regex(decodeFrames(framesOf(1024 * 1024 + 1), NOW).malformed ?? '', /has more than 1048576 bytes/)
 })
 
-test('a batch owns its bytes: the next one does not overwrite them', (t) => {
+test('pack does not overwrite the bytes of a previously packed batch', (t) => {
   const first = pack(NOW, [reply(1, 50)])
   const before = Buffer.from(first[0] ?? []).toString('hex')
   pack(NOW, [reply(2, 50), reply(3, 60)])
   t.is(Buffer.from(first[0] ?? []).toString('hex'), before)
 })
 
-test('a batch survives one before it that failed', (t) => {
+test('pack still works after a previous call has thrown', (t) => {
   t.throws(() => pack(NOW, [reply(1, 10), reply(-1, 10)]), { message: /Assertion failed/ })
   t.deepEqual(sequencesOf([pack(NOW, [reply(5, 10)])]), [5])
 })
 
-test('to pack nothing, or a large message in company, or too much, is a mistake of our own', (t) => {
+test('pack fails an assertion for an empty batch, an oversized one, or a large message among others', (t) => {
   t.throws(() => pack(NOW, []), { message: /Assertion failed/ })
   t.throws(() => pack(NOW, [reply(1, 1), reply(2, EXTERNAL_BODY_BYTES)]), { message: /travels alone/ })
   t.throws(() => pack(NOW, Array(9).fill(reply(1, 8_000))), { message: /larger than a frame/ })
 })
 
-test('B6: 100,000 random byte strings never throw', (t) => {
+test('B6: decodeFrames never throws on 100,000 random byte strings', (t) => {
   const random = seededRandom(7)
   let malformed = 0
   let decodedMessages = 0

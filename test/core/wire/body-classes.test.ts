@@ -19,7 +19,7 @@ class Row {
   }
 }
 
-test('B53: instances and objects with toJSON arrive as in JSON, and the original stays as it is', (t) => {
+test('B53: class instances and objects with toJSON are encoded as in JSON, without modifying the original', (t) => {
   const row = new Row({ id: 1, save: () => {}, list: [undefined, new Row({})] })
   const itself = { id: 2, toJSON: (): unknown => itself }
   const keyed = { toJSON: (key: string) => key }
@@ -30,13 +30,13 @@ test('B53: instances and objects with toJSON arrive as in JSON, and the original
   t.is(body.list[1], keyed)
 })
 
-test('B53: dates and bytes keep their types in an instance, and from another realm', (t) => {
+test('B53: a Date or Buffer keeps its type inside a class instance, or if it comes from another realm', (t) => {
   const fields = { at: new Date(5), bytes: Buffer.of(1) }
   t.deepEqual(travel(new Row(fields)), fields)
   t.deepEqual(travel(runInNewContext('({ at: new Date(5), bytes: Uint8Array.of(1) })')), fields)
 })
 
-test('B53: what JSON would empty is an error with its path, also in an instance', (t) => {
+test('B53: encodeBody throws with the path for values that JSON would turn into {}, such as a Map or Set', (t) => {
   class Money {
     #cents = 1
     cents() {
@@ -50,7 +50,7 @@ test('B53: what JSON would empty is an error with its path, also in an instance'
   t.throws(() => encodeBody(Object.assign(circle, { circle })), { message: /contains itself/ })
 })
 
-test('a text that begins with U+FEFF arrives whole, beside any other value', (t) => {
+test('a string that begins with U+FEFF keeps it in a round trip, as a value or as a key', (t) => {
   const others = [new Date(5), Buffer.of(1), 2n ** 60n, -3, 70_000]
   const property = fc.property(fc.nat(70_000), fc.jsonValue(), (length, other) => {
     fc.pre(!JSON.stringify(other).includes('__proto__'))

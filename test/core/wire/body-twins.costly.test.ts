@@ -54,7 +54,7 @@ function treeOf(leaves: fc.Arbitrary<unknown>): fc.Arbitrary<unknown> {
   })).tree
 }
 
-test('B53: both ways to encode give the same bytes, or the same error', (t) => {
+test('B53: the fast encodeBody and the general encodeAnyValue give the same bytes or the same error', (t) => {
   const tree = treeOf(fc.oneof({ arbitrary: leaf, weight: 60 }, { arbitrary: unusual, weight: 1 }))
   fc.assert(
     fc.property(fc.array(tree, { maxLength: 2 }), (value) => {
@@ -64,7 +64,7 @@ test('B53: both ways to encode give the same bytes, or the same error', (t) => {
   )
 })
 
-test('B53: a body is the same wherever its buffer ends, and stays so', (t) => {
+test('B53: encodeBody is correct across buffer boundaries, and later calls do not change earlier bodies', (t) => {
   const wide = Object.fromEntries(Array.from({ length: 70 }, (_, index) => [`k${index}`, index / 2]))
   const lengths = [...Array.from({ length: 400 }, (_, index) => index * 7), 65_535, 65_536, 9, 200_000, 9]
   const values = lengths.map((length) => ({
@@ -80,19 +80,19 @@ test('B53: a body is the same wherever its buffer ends, and stays so', (t) => {
   }
 })
 
-test('a body of medium size does not hold the room that a large one needed', (t) => {
+test('a medium-size body does not retain the buffer that was allocated for a large one', (t) => {
   encodeBody('x'.repeat(900_000))
   t.true(encodeBody('x'.repeat(20_000)).bytes.buffer.byteLength <= 80_000)
 })
 
-test('B53: a getter may encode another body, or throw', (t) => {
+test('B53: encodeBody works if a getter in the value calls encodeBody itself, or after a getter threw', (t) => {
   const withGetter = (get: () => unknown) => Object.defineProperty({ a: 1 }, 'b', { get, enumerable: true })
   t.throws(() => encodeBody(withGetter(() => JSON.parse('{'))), { instanceOf: SyntaxError })
   const value = withGetter(() => decoded(encodeBody({ c: 2 }).bytes))
   t.deepEqual(decoded(encodeBody(value).bytes), { a: 1, b: { c: 2 } })
 })
 
-test('B54: values are decoded as msgpackr decodes them', (t) => {
+test('B54: decodeBody returns the same values as msgpackr', (t) => {
   fc.assert(
     fc.property(treeOf(leaf), (value) => {
       const bytes = Buffer.from(encodeAnyValue([value]).bytes)
@@ -102,7 +102,7 @@ test('B54: values are decoded as msgpackr decodes them', (t) => {
   )
 })
 
-test('B54: so are other forms, and every corruption that the scan accepts', (t) => {
+test('B54: decodeBody matches msgpackr on noncanonical forms and on corruptions that scanMsgpack accepts', (t) => {
   const forms = bytesOf(
     `dc 0009 ca 3fc00000 d3 ff*8 c7 04 ff 00000001 c8 0008 ff 00*8 c5 0001 61 db 00000002 c3a9 d1 8000
      df 00000003 01 c0 d0 80 c2 cf ff*8 c3 82 a161 01 d9 01 61 02`.replace(/\s+/g, ' '),
@@ -119,7 +119,7 @@ test('B54: so are other forms, and every corruption that the scan accepts', (t) 
   }
 })
 
-test('B58: keys that were seen before, or share a slot with those, arrive as they are', (t) => {
+test('B58: decodeBody matches msgpackr for repeated keys, keys that collide in its cache, and __proto__', (t) => {
   const names = ['a', '__proto__', '__proto_', 'constructor', '1', '01', '"', '\\', 'a\n', 'abxc', 'abyc', '']
   fc.assert(
     fc.property(fc.array(fc.constantFrom(...names), { maxLength: 4 }), (keys) => {
@@ -138,7 +138,7 @@ function plainlyDecoded(bytes: Buffer): DecodedBody {
   return fault === undefined ? { ok: true, value: twin.unpack(bytes) } : { ok: false, error: fault }
 }
 
-test('B54: a damaged body gives the value or the fault of two passes, small or large', (t) => {
+test('B54: on a corrupted body, decodeBody gives the same value or error as scanMsgpack plus msgpackr', (t) => {
   const forms = [
     ...[
       'c0',
@@ -190,7 +190,7 @@ test('B54: a damaged body gives the value or the fault of two passes, small or l
   t.true(counts.valid > 2000 && counts.invalid > 2000, JSON.stringify(counts))
 })
 
-test('B59: few values of a large body are made before its fault is found', (t) => {
+test('B59: unpack allocates few values before it detects that a large body is malformed', (t) => {
   const madeOf = (hex: string): number => {
     let made = 0
     t.throws(() =>
@@ -210,13 +210,13 @@ test('B59: few values of a large body are made before its fault is found', (t) =
   t.is(madeOf('93 ca*5 db 00100000 61*1048576 c1'), 0)
 })
 
-test('B58: texts arrive as they are, however many share the slots', (t) => {
+test("B58: thousands of strings round-trip correctly despite collisions in the decoder's string cache", (t) => {
   const texts = Array.from({ length: 6000 }, (_, index) => `${index % 3000}`.padStart(index % 32, 'ab'))
   const value = [...texts, '__proto__'].map((text) => ({ [`k${text}`]: text, [text.slice(1)]: [text, 1] }))
   for (const _ of [1, 2]) t.true(isDeepStrictEqual(decoded(encodeBody(value).bytes), value))
 })
 
-test('B58: frequent keys get a function, which reads every damaged body like two passes', (t) => {
+test('B58: the decoder generated for frequent keys matches scanMsgpack plus msgpackr on corrupted bodies', (t) => {
   const names = ['a', 'ab', 'abc', 'é', '', '"]; throw 1; //', '__proto__', 'k'.repeat(31)]
   const entries = names.flatMap((name, index) => [name, 'text'.repeat(index)])
   const map = Buffer.concat([

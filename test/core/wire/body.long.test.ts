@@ -24,12 +24,12 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, plain(item)]))
 }
 
-test('B50: undefined is an empty body', (t) => {
+test('B50: undefined is encoded as an empty body and decoded as undefined', (t) => {
   t.deepEqual(encodeBody(undefined), { type: 'none', bytes: Buffer.alloc(0) })
   t.is(roundTrip(undefined), undefined)
 })
 
-test('B50: bytes pass as they are, without a copy, and arrive as a Buffer', (t) => {
+test('B50: a Uint8Array body is passed without a copy, and decoded as a Buffer', (t) => {
   const bytes = new Uint8Array([1, 2, 3])
   const body = encodeBody(bytes)
   t.is(body.type, 'raw')
@@ -69,7 +69,7 @@ const { tree } = fc.letrec((tie) => ({
   ),
 }))
 
-test('B53: all plain data comes back as it was', (t) => {
+test('B53: any plain data round-trips through encodeBody and decodeBody', (t) => {
   fc.assert(
     fc.property(tree, (value) => {
       t.deepEqual(plain(roundTrip(value)), plain(value))
@@ -78,7 +78,7 @@ test('B53: all plain data comes back as it was', (t) => {
   )
 })
 
-test('B53: what JSON can carry comes back as it was, but for a key __proto__', (t) => {
+test('B53: any JSON value without a __proto__ key round-trips unchanged', (t) => {
   const json = fc
     .json({ maxDepth: 6, stringUnit: 'grapheme' })
     .filter((text) => !text.includes('"__proto__"'))
@@ -91,11 +91,11 @@ test('B53: what JSON can carry comes back as it was, but for a key __proto__', (
   )
 })
 
-test('B53: objects with numbers as keys, and with keys of their own, come back as they were', (t) => {
+test('B53: objects used as lookup tables, with numeric or unique keys, round-trip unchanged', (t) => {
   for (const [name, table] of Object.entries(EVERYDAY_TABLES)) t.deepEqual(roundTrip(table), table, name)
 })
 
-test('B53: dates keep their milliseconds from one end of the calendar to the other', (t) => {
+test('B53: dates round-trip with millisecond precision over the whole range of Date', (t) => {
   for (const ms of [
     0,
     1,
@@ -113,7 +113,7 @@ test('B53: dates keep their milliseconds from one end of the calendar to the oth
   }
 })
 
-test('B53: what changes on the way changes as the table says', (t) => {
+test('B53: undefined, array holes, small bigints, -0 and symbol keys are normalized as documented', (t) => {
   t.deepEqual(roundTrip({ a: undefined, b: 1 }), { b: 1 })
   t.deepEqual(roundTrip({ a: [1, undefined], holes: new Array(2) }), { a: [1, null], holes: [null, null] })
   t.deepEqual([...encodeBody([undefined]).bytes], [0x91, 0xc0])
@@ -124,11 +124,11 @@ test('B53: what changes on the way changes as the table says', (t) => {
   t.deepEqual(roundTrip({ [Symbol('s')]: 1, a: 2 }), { a: 2 })
 })
 
-test('B53: an object of another realm is plain data too', (t) => {
+test('B53: an object from another vm context is encoded as plain data', (t) => {
   t.deepEqual(roundTrip(runInContext('({ a: [1, { b: 2 }] })', createContext())), { a: [1, { b: 2 }] })
 })
 
-test('B53: keys that look like methods are ordinary keys', (t) => {
+test('B53: keys such as constructor, toString and toJSON round-trip as ordinary keys', (t) => {
   const value = { constructor: 1, hasOwnProperty: 2, toString: 'x', length: 3, toJSON: null, valueOf: [] }
   t.deepEqual(roundTrip(value), value)
 })
@@ -138,7 +138,7 @@ test('B53: an object may have more than 65,535 keys', (t) => {
   t.deepEqual(roundTrip(value), value)
 })
 
-test('B53: what cannot come back as it was is an error that names its place', (t) => {
+test('B53: encodeBody throws a TypeError that names an unsupported value and its path', (t) => {
   const table: readonly (readonly [unknown, string])[] = [
     [() => 1, 'a function'],
     [Symbol('s'), 'a symbol'],
@@ -162,7 +162,7 @@ test('B53: what cannot come back as it was is an error that names its place', (t
   }
 })
 
-test('B55: 32 levels travel, a 33rd and a cycle are errors', (t) => {
+test('B55: encodeBody accepts 32 levels of nesting, and throws for 33 levels or a cycle', (t) => {
   const nested = (levels: number): unknown =>
     levels === 0 ? 1 : levels % 2 === 0 ? [nested(levels - 1)] : { a: nested(levels - 1) }
   t.deepEqual(roundTrip(nested(32)), nested(32))
@@ -175,34 +175,34 @@ test('B55: 32 levels travel, a 33rd and a cycle are errors', (t) => {
   })
 })
 
-test('B59: more than 4 million values are an error at the sender', (t) => {
+test('B59: encodeBody throws a TypeError for more than 4 million values', (t) => {
   const items = Array(3_999_999).fill(0)
   t.notThrows(() => roundTrip(items))
   items.push(0)
   t.throws(() => encodeBody(items), { instanceOf: TypeError, message: /more than 4000000 values/ })
 })
 
-test('B59: a value that holds itself many times over ends in an error, not in a hang', (t) => {
+test('B59: encodeBody throws instead of hanging if shared references expand exponentially', (t) => {
   let value: unknown = 1
   for (let level = 0; level < 30; level += 1) value = [value, value]
   t.throws(() => encodeBody(value), { instanceOf: TypeError, message: /more than 4000000 values/ })
 })
 
-test('a small body that is kept holds no large buffer alive', (t) => {
+test('a small encoded body does not retain a buffer larger than 64 KiB', (t) => {
   encodeBody('x'.repeat(500_000))
   for (let round = 0; round < 10; round += 1) {
     t.true(encodeBody({ round }).bytes.buffer.byteLength <= 64 * 1024)
   }
 })
 
-test('a body that was encoded does not change when the next one is', (t) => {
+test('later encodeBody calls do not overwrite an earlier encoded body', (t) => {
   const first = encodeBody({ a: 1 })
   const before = Buffer.from(first.bytes).toString('hex')
   for (let round = 0; round < 1000; round += 1) encodeBody({ b: 'x'.repeat(round) })
   t.is(Buffer.from(first.bytes).toString('hex'), before)
 })
 
-test('B54: random bytes as msgpack give a value or a sentence, never a throw', (t) => {
+test('B54: decodeBody returns a value or an error message for random bytes, and never throws', (t) => {
   let values = 0
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 30 }), (bytes) => {
@@ -215,13 +215,13 @@ test('B54: random bytes as msgpack give a value or a sentence, never a throw', (
   t.true(values > 100)
 })
 
-test('confirmations between large bodies keep no buffers in memory', (t) => {
+test('bodies of the value true share one buffer, even if large bodies are encoded between them', (t) => {
   const kept = Array.from({ length: 10 }, () => encodeBody([Buffer.alloc(100_000)]) && encodeBody(true))
   t.is(new Set(kept.map(({ bytes }) => bytes.buffer)).size, 1)
   t.deepEqual(decodeBody(kept[0]), { ok: true, value: true })
 })
 
-test('objects with numbers as keys take about the memory that they take after JSON.parse', (t) => {
+test('decoded objects with numeric keys use about as much memory as after JSON.parse', (t) => {
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc') as () => void
   const measure = (make: () => unknown): { value: unknown; bytes: number } => {

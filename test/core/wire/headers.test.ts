@@ -10,7 +10,7 @@ import { decodeHeaders, encodeHeaders } from '../../../src/core/wire/headers.ts'
 const text = fc.string({ unit: 'binary', maxLength: 40 })
 const name = text.filter((value) => value !== '__proto__')
 
-test('B47: headers come back as they were', (t) => {
+test('B47: headers round-trip through encodeHeaders and decodeHeaders', (t) => {
   fc.assert(
     fc.property(fc.dictionary(name, text, { maxKeys: 10, noNullPrototype: true }), (headers) => {
       t.deepEqual({ ...decodeHeaders(encodeHeaders(headers) ?? new Uint8Array(0)) }, headers)
@@ -19,19 +19,19 @@ test('B47: headers come back as they were', (t) => {
   )
 })
 
-test('B47: a header that no receiver would accept is refused by the sender', (t) => {
+test('B47: encodeHeaders throws for a header named __proto__', (t) => {
   const headers = JSON.parse('{ "__proto__": "a", "b": "c" }')
   t.throws(() => encodeHeaders(headers), { message: /a key that is not safe in JavaScript/ })
 })
 
-test('B47: headers of 4,096 bytes can travel, and no more', (t) => {
+test('B47: encodeHeaders accepts 4,096 encoded bytes, and throws for more', (t) => {
   const value = 'x'.repeat(4096 - 6)
   t.is(encodeHeaders({ n: value })?.length, 4096)
   t.throws(() => encodeHeaders({ n: `${value}x` }), { message: 'the headers have more than 4096 bytes' })
   t.is(encodeHeaders({ a: 'b' })?.length, 5, 'a failure leaves nothing behind')
 })
 
-test('B47: what is not a map of strings is left out', (t) => {
+test('B47: decodeHeaders drops values that are not strings, and returns a frozen object for any bytes', (t) => {
   t.deepEqual({ ...decodeHeaders(encodeBody({ a: 'b', c: 1, d: ['e'] }).bytes) }, { a: 'b' })
   t.deepEqual({ ...decodeHeaders(encodeBody(['a']).bytes) }, {})
   fc.assert(

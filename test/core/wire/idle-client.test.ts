@@ -48,7 +48,7 @@ test('S14: a simple client keeps its session through ten idle minutes', async (t
   t.false(scene.client.kinds.has(SAY_HELLO))
 })
 
-test('S6, R16: a simple client that was silent for ten minutes comes back, and loses no call', async (t) => {
+test('S6, R16: a simple client that was blocked for ten minutes repeats its handshake, and its call succeeds', async (t) => {
   const scene = new Scene()
   t.is(await scene.greet(), 'hello')
   scene.run(600_000, { isBlocked: true })

@@ -20,27 +20,27 @@ function deadlineAfter(deadlineAt: number, encodedAt: number, decodedAt: number)
   return (again({ ...REQUEST, deadlineAt }, encodedAt, decodedAt) as Request).deadlineAt
 }
 
-test('B15: a deadline arrives as what remained of it, on the clock of the receiver', (t) => {
+test("B15: a deadline is sent as the remaining time, and rebased on the receiver's clock", (t) => {
   t.is(deadlineAfter(1_000, 400, 70_000), 70_600)
 })
 
-test('B15: a part of a millisecond is rounded up, a deadline that has passed is 0', (t) => {
+test('B15: the time until a deadline is rounded up to whole milliseconds, and is 0 once it has passed', (t) => {
   t.is(deadlineAfter(1_000.2, 1_000, 0), 1)
   t.is(deadlineAfter(1_000, 1_001, 50), 50)
   t.is(deadlineAfter(Number.NEGATIVE_INFINITY, 0, 50), 50)
 })
 
-test('B15: a deadline of Infinity stays one, and one beyond 8,900 years becomes one', (t) => {
+test('B15: a deadline that is infinite or more than 8,900 years away is decoded as Infinity', (t) => {
   t.is(deadlineAfter(Number.POSITIVE_INFINITY, 7, 9), Number.POSITIVE_INFINITY)
   t.is(deadlineAfter(FOREVER_MS, 0, 0), Number.POSITIVE_INFINITY)
   t.is(deadlineAfter(FOREVER_MS - 1, 0, 0), FOREVER_MS - 1)
 })
 
-test('B40: an attempt above 255 is told as 255', (t) => {
+test('B40: an attempt number above 255 is encoded as 255', (t) => {
   t.is((again({ ...REQUEST, attempt: 1_000 }, 0, 0) as Request).attempt, 255)
 })
 
-test('B42: a code and a text that are too long arrive cut', (t) => {
+test('B42: the code and text of a REJECT are truncated if they are too long', (t) => {
   const reject: Reject = {
     kind: 'reject',
     sequence: 1,
@@ -56,16 +56,16 @@ test('B42: a code and a text that are too long arrive cut', (t) => {
   })
 })
 
-test('what is local stays local: an attempt has no end on the wire', (t) => {
+test("a request's expiresAt is not transmitted, and is decoded as Infinity", (t) => {
   t.is((again({ ...REQUEST, expiresAt: 5 }, 0, 0) as Request).expiresAt, Number.POSITIVE_INFINITY)
 })
 
-test('B24: a refusal without a holder arrives with an empty one', (t) => {
+test('B24: a REFUSE without the holder field is decoded with an empty string for it', (t) => {
   const refuse: Message = { kind: 'refuse', reason: 'closing', text: 'x' }
   t.deepEqual(again(refuse, 0, 0), { ...refuse, holder: '' })
 })
 
-test('each kind has a number of its own, and all other numbers are unknown kinds', (t) => {
+test('each message kind has a unique number, and all other numbers are decoded as unknown', (t) => {
   const numbers = Object.values(KINDS).map(({ number }) => number)
   t.is(new Set(numbers).size, numbers.length)
   for (let kind = 0; kind < 256; kind += 1) {
@@ -74,7 +74,7 @@ test('each kind has a number of its own, and all other numbers are unknown kinds
   }
 })
 
-test('a message that cannot be decoded is a bug of zmqnet, and fails an assertion', (t) => {
+test('pack fails an assertion for a message with an invalid field', (t) => {
   const bad: readonly Message[] = [
     { ...REQUEST, verb: '' },
     { ...REQUEST, verb: 'v'.repeat(256) },

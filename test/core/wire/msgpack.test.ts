@@ -51,14 +51,14 @@ const refused: readonly (readonly [string, string, string])[] = [
 ]
 
 for (const [clause, hex, fault] of refused) {
-  test(`${clause}: the body "${hex}" is refused`, (t) => {
+  test(`${clause}: scanMsgpack rejects the bytes "${hex}"`, (t) => {
     t.is(faultOfMsgpack(bytesOf(hex)), fault)
   })
 }
 
 const faultOfMsgpack = (bytes: Buffer) => scanMsgpack(bytes).fault
 
-test('B54: what other encoders write is accepted, also in forms that ours does not choose', (t) => {
+test('B54: scanMsgpack accepts valid msgpack forms that encodeBody itself does not produce', (t) => {
   const accepted = [
     'c0',
     'c3',
@@ -110,7 +110,7 @@ test('B59: a body has at most 4 million values; keys do not count', (t) => {
   t.is(faultOfMsgpack(array(2_000_000, '810101')), tooMany)
 })
 
-test('B54: what passes the scan never makes the decoder throw', (t) => {
+test('B54: unpack never throws on bytes that scanMsgpack accepts', (t) => {
   let passed = 0
   const token = fc.oneof(
     fc.nat(255),
@@ -128,7 +128,7 @@ test('B54: what passes the scan never makes the decoder throw', (t) => {
   t.true(passed > 500, `${passed} passed`)
 })
 
-test('B54: every truncation of a body is refused, every corruption is answered', (t) => {
+test('B54: scanMsgpack rejects every truncated body, and each corruption that it accepts can be decoded', (t) => {
   const value = {
     id: 17,
     name: 'alpha',
@@ -154,7 +154,7 @@ test('B54: every truncation of a body is refused, every corruption is answered',
   t.true(passed > bytes.length)
 })
 
-test('B57: a timestamp beyond the range of a Date arrives as an invalid Date, beside the other values', (t) => {
+test('B57: a timestamp beyond the range of Date is decoded as an invalid Date, without affecting other values', (t) => {
   const bytes = bytesOf('92 c7 0c ff 3b8b87c0 ffff2dffffffffff 07')
   const [date, other] = decodeBody({ type: 'msgpack', bytes }).value
   t.deepEqual([date instanceof Date, date.getTime(), other], [true, Number.NaN, 7])

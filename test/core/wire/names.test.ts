@@ -5,11 +5,11 @@
 import test from 'ava'
 import { isName } from '../../../src/core/wire/names.ts'
 
-test('B13: small letters, digits, dots, underscores and dashes make a name', (t) => {
+test('B13: isName accepts up to 64 lowercase letters, digits, dots, underscores and dashes', (t) => {
   for (const name of ['alpha', 'node-1.example_2', '7', 'a'.repeat(64)]) t.true(isName(name), name)
 })
 
-test('B13: what is empty, too long, in capitals, white, or looks like other letters is no name', (t) => {
+test('B13: isName rejects empty or overlong names, capitals, whitespace, symbols and Unicode lookalikes', (t) => {
   const bad = [
     '',
     'a'.repeat(65),

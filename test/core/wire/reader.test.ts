@@ -18,7 +18,7 @@ function readerOf(...texts: readonly string[]): ByteReader {
   return new ByteReader(writer.take(), 0)
 }
 
-test('B10: every number from 0 to 2^53 - 1 comes back', (t) => {
+test('B10: integers from 0 to 2^53 - 1 round-trip through ByteWriter and ByteReader', (t) => {
   fc.assert(
     fc.property(whole, (value) => {
       writer.position = 0
@@ -31,7 +31,7 @@ test('B10: every number from 0 to 2^53 - 1 comes back', (t) => {
   )
 })
 
-test('B12: a string comes back, also as a verb, and also a second time', (t) => {
+test('B12: strings round-trip through ByteReader.text and the caching knownText, also when repeated', (t) => {
   const verbs = ['greet', 'a', 'grüße', 'ÿ', '日本', '\u{1f600}', '\ufeffx', 'v'.repeat(200), '']
   for (let round = 0; round < 2; round += 1) {
     for (const verb of verbs) {
@@ -42,14 +42,14 @@ test('B12: a string comes back, also as a verb, and also a second time', (t) => 
   }
 })
 
-test('B12: more verbs than the reader remembers are all read correctly', (t) => {
+test('B12: ByteReader.knownText stays correct with more verbs than its cache holds', (t) => {
   const verbs = Array.from({ length: 3_000 }, (_, index) => `verb-${index}`)
   for (let round = 0; round < 2; round += 1) {
     for (const verb of verbs) t.is(readerOf(verb).knownText(255), verb)
   }
 })
 
-test('the reader keeps its first fault, and then returns zeros and empty strings', (t) => {
+test('ByteReader keeps its first error, and then returns zeros and empty strings', (t) => {
   const reader = new ByteReader(Buffer.from([0, 9, 0x61]), 0)
   t.is(reader.knownText(255), '')
   t.is(reader.number(), 0)
@@ -57,7 +57,7 @@ test('the reader keeps its first fault, and then returns zeros and empty strings
   t.is(reader.fault, 'it ends too early')
 })
 
-test('the reader never looks beyond its end, although the buffer has more bytes', (t) => {
+test('ByteReader never reads past its end offset, even if the buffer has more bytes', (t) => {
   for (const read of ['byte', 'number', 'knownText'] as const) {
     const reader = new ByteReader(Buffer.alloc(20), 0)
     reader.end = read === 'number' ? 7 : read === 'knownText' ? 1 : 0
@@ -66,7 +66,7 @@ test('the reader never looks beyond its end, although the buffer has more bytes'
   }
 })
 
-test('B42: a text that is too long is cut to the longest beginning that fits, between two characters', (t) => {
+test('B42: truncate returns the longest prefix that fits the byte limit without splitting a character', (t) => {
   t.is(truncate('a\u{1f600}', 4), 'a')
   t.is(truncate('ü'.repeat(600), 1024), 'ü'.repeat(512))
   fc.assert(

@@ -11,7 +11,7 @@ const SEEDED = { seed: 1, numRuns: 300 }
 const SAY_HELLO = Buffer.from('7a01000104', 'hex')
 
 for (const { name, number, frames, frame } of sealedVectors)
-  test(`J9: ${name} is sealed to its bytes, and back`, (t) => {
+  test(`J9: FrameSeal encodes the test vector "${name}" to the expected bytes, and unseal reverses it`, (t) => {
     const sender = new FrameSeal(true)
     for (let before = 0; before < number; before += 1) sender.seal([SAY_HELLO], allocateFrame)
     t.deepEqual(sender.seal(frames, allocateFrame), [frame])
@@ -19,7 +19,7 @@ for (const { name, number, frames, frame } of sealedVectors)
     t.like(decodeFrames(frames, 0), { malformed: undefined, unknown: 0 })
   })
 
-test('J9: every message passes as one frame, and its body fills a buffer of its own', (t) => {
+test('J9: FrameSeal packs each message into one frame, and unseal gives a large body its own buffer', (t) => {
   const [sender, receiver] = [new FrameSeal(true), new FrameSeal(true)]
   for (const { frames } of [...vectors, ...sealedVectors]) {
     const sealed = sender.seal(frames, allocateFrame)
@@ -30,7 +30,7 @@ test('J9: every message passes as one frame, and its body fills a buffer of its 
   t.is(unseal([sealedVectors[1].frame])[1].buffer.byteLength, 8192)
 })
 
-test('J9: the buffer of a large frame is reused only after the peer has confirmed it', (t) => {
+test('J9: FrameSeal reuses the buffer of a large frame only after the peer has confirmed that frame', (t) => {
   const [sender, receiver] = [new FrameSeal(true), new FrameSeal(true)]
   const large = (filling) => sender.seal([SAY_HELLO, Buffer.alloc(600_000, filling)], allocateFrame)[0]
   const first = large(1)
@@ -44,14 +44,14 @@ test('J9: the buffer of a large frame is reused only after the peer has confirme
   t.is(second.at(-1), 2)
 })
 
-test('J8: without agreement, messages keep their frames', (t) => {
+test('J8: FrameSeal leaves frames unchanged if sealing was not negotiated', (t) => {
   const { frames } = sealedVectors[1]
   t.is(new FrameSeal().seal(frames, allocateFrame), frames)
   t.is(new FrameSeal().check(frames), undefined)
   t.is(unseal(frames), frames)
 })
 
-test('J10: a receiver accepts only an unbroken run of single frames', (t) => {
+test('J10: FrameSeal.check rejects dropped, repeated or reordered frames, and multipart messages', (t) => {
   const messages = fc.array(fc.array(fc.nat(3), { minLength: 1, maxLength: 2 }), { maxLength: 4 })
   const property = fc.property(messages, (picks) => {
     const [sender, receiver] = [new FrameSeal(true), new FrameSeal(true)]
@@ -62,12 +62,12 @@ test('J10: a receiver accepts only an unbroken run of single frames', (t) => {
   t.notThrows(() => fc.assert(property, SEEDED))
 })
 
-test('J10: a single frame that is not sealed passes, but two do not', (t) => {
+test('J10: FrameSeal.check accepts a single unsealed frame, but rejects a message of two frames', (t) => {
   t.is(new FrameSeal(true).check([SAY_HELLO]), undefined)
   t.regex(new FrameSeal(true).check(sealedVectors[1].frames), /2 frames instead of one/)
 })
 
-test('J9: any bytes behind the format give a defined answer', (t) => {
+test("J9: random bytes after a sealed frame's prefix are reported as malformed, without throwing", (t) => {
   const property = fc.property(fc.uint8Array({ maxLength: 24 }), (rest) => {
     const frames = [Buffer.concat([Buffer.of(0x7a, 2), rest])]
     new FrameSeal(true).check(frames)

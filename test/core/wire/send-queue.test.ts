@@ -63,7 +63,7 @@ function same(a: readonly Message[], b: readonly Message[]): boolean {
   return a.length === b.length && a.every((each, index) => each === b[index])
 }
 
-test('a send queue has the order, the frames, the limits and the deadlines of its simple twin', (t) => {
+test('SendQueue matches a simple reference model in order, batching, limits and expiry', (t) => {
   const property = fc.property(fc.array(anyStep, { maxLength: 80, size: 'max' }), (steps) => {
     const queue = new SendQueue(LIMITS)
     const twin = new Twin()
@@ -79,14 +79,14 @@ test('a send queue has the order, the frames, the limits and the deadlines of it
   t.notThrows(() => fc.assert(property, { seed: 20_260, numRuns: 500 }))
 })
 
-test('a frame is filled to its last byte and not further', (t) => {
+test('SendQueue.take fills a frame exactly up to frameBytes', (t) => {
   const message = reply(1, bodyOf(1000))
   const queue = new SendQueue({ ...QUEUE_LIMITS, frameBytes: 64 * sizeOf(message) })
   for (let count = 0; count < 70; count += 1) queue.push(message)
   t.deepEqual([queue.take().length, queue.take().length, queue.take().length], [64, 6, 0])
 })
 
-test('a send queue knows when its next message expires', (t) => {
+test('SendQueue.expiresAt is the earliest expiry among the queued messages', (t) => {
   const queue = new SendQueue()
   for (const expiresAt of [300, 100, 200]) queue.push(request(1, { expiresAt }))
   t.deepEqual([queue.expiresAt, queue.expire(100).length, queue.expiresAt], [100, 1, 200])

@@ -41,7 +41,7 @@ for (const [what, value, refusal] of [
   ['one long string a million times', "Array(1e6).fill('x'.repeat(1e6))", /more than 2147483648 bytes/],
   ['one large buffer a million times', 'Array(1e6).fill(Buffer.alloc(1e6))', /more than 2147483648 bytes/],
 ])
-  test.serial(`B59: ${what} is refused within a heap of 128 MB`, async (t) => {
+  test.serial(`B59: encodeBody rejects ${what} without exhausting a heap of 128 MB`, async (t) => {
     t.regex(await encodeInSmallHeap(t, value), refusal)
   })
 
@@ -53,7 +53,7 @@ test('the holes of a small array arrive as null', (t) => {
   t.deepEqual(decodeBody(encodeBody(Object.assign([], { 2: 'c' }))).value, [null, null, 'c'])
 })
 
-test('a value that is shared, or whose toJSON ends a cycle, is not taken for one that contains itself', (t) => {
+test('encodeBody does not mistake a shared reference, or a cycle that toJSON breaks, for a circular value', (t) => {
   const shared = { holes: [undefined] }
   const parent = { toJSON: (key) => (key === '' ? { child: { parent } } : 'id') }
   const deep = { a: { b: { c: { one: shared, other: shared } } } }

@@ -14,7 +14,7 @@ import { malformedVectors, vectors } from './vectors.ts'
 const MAX_CORRUPTED_BYTES = 200
 
 for (const vector of vectors) {
-  test(`${vector.clause}: ${vector.name} decodes to its messages`, (t) => {
+  test(`${vector.clause}: the test vector "${vector.name}" decodes to the expected messages`, (t) => {
     const decoded = decodeFrames(vector.frames, 0)
     t.is(decoded.malformed, undefined)
     t.is(decoded.unknown, vector.unknown)
@@ -22,7 +22,7 @@ for (const vector of vectors) {
   })
 
   if (!vector.decodeOnly) {
-    test(`${vector.clause}: ${vector.name} encodes to its bytes`, (t) => {
+    test(`${vector.clause}: the test vector "${vector.name}" encodes to the expected bytes`, (t) => {
       const frames = encodeBatch(vector.messages, 0)
       t.is(frames.length, 1)
       t.deepEqual(
@@ -34,7 +34,7 @@ for (const vector of vectors) {
 }
 
 for (const vector of malformedVectors) {
-  test(`${vector.clause}: ${vector.name} is malformed`, (t) => {
+  test(`${vector.clause}: the test vector "${vector.name}" is reported as malformed`, (t) => {
     const decoded = decodeFrames(vector.frames, 0)
     t.is(decoded.malformed, vector.error)
     t.is(decoded.messages.length, vector.messages)
@@ -53,7 +53,7 @@ test('B53: the msgpack bodies of all vectors decode, and their values encode to 
   }
 })
 
-test('B6: every truncation of every vector gives a defined answer', (t) => {
+test('B6: every truncation of a test vector decodes or is reported as malformed, without throwing', (t) => {
   let malformed = 0
   for (const vector of [...vectors, ...malformedVectors]) {
     for (const [index, frame] of vector.frames.entries()) {
@@ -67,7 +67,7 @@ test('B6: every truncation of every vector gives a defined answer', (t) => {
   t.true(malformed > 400, `only ${malformed} truncations are malformed`)
 })
 
-test('B6: every corruption of one byte of every vector gives a defined answer', (t) => {
+test('B6: single-byte corruptions of each test vector decode or are reported as malformed, without throwing', (t) => {
   const answers = { malformed: 0, messages: 0 }
   for (const vector of vectors) {
     for (const [index, frame] of vector.frames.entries()) {
