@@ -4,8 +4,8 @@
  */
 
 import { styleText } from 'node:util'
+import { isBefore09 } from '../../base/releases.ts'
 import { printable } from '../../base/text.ts'
-import { isBefore09 } from '../../compat/releases.ts'
 import type { NodeStatus, RevokeAnswer, RevokeResult, Roster, StoreServer } from '../../index.ts'
 import { isReplaced } from '../../monitor/mesh-view.ts'
 

@@ -10,7 +10,7 @@
 
 import { PROMPT_TURNS } from '../../base/clock.ts'
 import { merged } from '../../base/merged.ts'
-import { isBefore010 } from '../../compat/releases.ts'
+import { isBefore010 } from '../../base/releases.ts'
 import type { CallOptions } from '../../node/api/messages.ts'
 import { ALLOWED_HEADER, HEADER_BLOCK_BYTES } from '../../node/facades/wire.ts'
 import type { Host } from '../../node/host.ts'

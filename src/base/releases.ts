@@ -1,5 +1,5 @@
 /**
- * Release checks on the version in a member's metadata. This file has no imports, so features may use it.
+ * Release checks on the version in a member's metadata.
  */
 
 /**

@@ -2,8 +2,8 @@
  * Detects a full store behind a 0.6 member, which reports this only in the error message.
  */
 
-import { wordingOf } from '../base/wording.ts'
-import type { ZmqnetError } from '../errors.ts'
+import { wordingOf } from '../../../base/wording.ts'
+import type { ZmqnetError } from '../../../errors.ts'
 
 const ENGINE_FULL = /^(?:etcd is full|the disk of .* is full|the store in .* has reached a quota [a-z ]+); /s
 
