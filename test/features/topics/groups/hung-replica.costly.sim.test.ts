@@ -108,7 +108,7 @@ const warnersOf = (sim) => sim.trace.flatMap((line) => /(\S+) +log warn.*All rep
 
 for (const end of ['stop', 'crash'])
   for (const isKilled of [false, true])
-    test(`G21: after a ${end} of the next leader, ${isKilled ? 'a killed' : 'a resumed'} replica leaves ${isKilled ? 'the report to the publisher' : 'no open report'}`, async (t) => {
+    test(`G21: after a ${end} of the next leader, the publisher ${isKilled ? 'warns of a lost backlog' : 'does not warn'} if the hung replica ${isKilled ? 'is killed' : 'resumes'}`, async (t) => {
       const { sim, join } = await blocked(t, 40_000)
       await join('b')
       await sim.run(5000)
