@@ -6,7 +6,7 @@ import { join } from 'node:path'
 
 const HERE = import.meta.dirname
 const MODULES = join(HERE, 'node_modules', '@jazzer.js')
-const OLD_GLIBC = `Jazzer.js needs glibc 2.38 or later. On an older Linux for x64, give it a copy of its own:
+const OLD_GLIBC = `Jazzer.js needs glibc 2.38 or later, or a copy of it in FUZZ_SYSROOT. On Linux for x64:
   micromamba create -y -p /tmp/sysroot -c conda-forge sysroot_linux-64=2.39 libstdcxx
   npm run fuzz -- --sysroot /tmp/sysroot    # or set FUZZ_SYSROOT`
 
