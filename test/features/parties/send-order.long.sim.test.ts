@@ -101,7 +101,7 @@ scene(
   PLAIN,
 )
 
-test("a client's publish burst that outlasts the default timeout completes although its node shuts down", async (t) => {
+test("a client's burst that outlasts the default timeout completes if its node shuts down", async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['hub', 'far'] })
   const client = await sim.client({ seeds: ['hub'] })
   await sim.run(2000)
