@@ -109,7 +109,7 @@ test('during long event loop turns, a new backlog immediately uses the remaining
   t.false(loop.isAwake)
 })
 
-test("a single longer block of the event loop only halves the Scheduler's time budget", (t) => {
+test("one 3 s block among turns of 250 ms halves the Scheduler's time budget for just one turn", (t) => {
   const loop = new Loop()
   loop.flood('calls')
   t.deepEqual([loop.turn(250, 10), loop.turn(3000), loop.turn(250)], [500, 250, 500])

@@ -83,7 +83,7 @@ for (const [what, message, attempt] of [
     t.is(given.authority.toFile(), before)
   })
 
-test("a renewal takes its address from the authority's record or the option, and keeps a newer key's seed", (t) => {
+test("invite({ renew }) uses the recorded address or the option address, and keeps the authority's seeds", (t) => {
   const { authority, invite, alpha } = scene()
   const renew = forge(alpha, { seeds: [`${open(alpha).certificate.curveKey}@evil:1`] })
   t.is(open(invite('alpha', { renew }).line).address, 'a:1')

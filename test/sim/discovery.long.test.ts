@@ -182,7 +182,7 @@ async function endOf(waiter: string, situation: string): Promise<number> {
 }
 
 for (const situation of Object.keys(SITUATIONS)) {
-  test(`ready(), publish(), call() and other waits for mesh discovery end at the expected time: ${situation}`, async (t) => {
+  test(`ready(), publish() and call() of a new node wait for discovery as long as the table ENDS says: ${situation}`, async (t) => {
     for (const [column, waiter] of Object.keys(WAITERS).entries()) {
       const endMs = await endOf(waiter, situation)
       const expectedMs = ENDS[situation][column]

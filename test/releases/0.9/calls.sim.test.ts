@@ -33,7 +33,7 @@ async function callAll(names, serve) {
 }
 
 for (const concurrency of [1, 2])
-  test(`V20: a burst of calls starts in order at a single worker with concurrency ${concurrency}`, async (t) => {
+  test(`V20: a blocking caller's calls start in order at a single worker with concurrency ${concurrency}`, async (t) => {
     const started = []
     await callAll(['worker'], ({ node, host }) =>
       node.handle('work', (id) => started.push(id) && host.pause(30), { concurrency }),
