@@ -103,3 +103,19 @@ test('T7: an unresponsive seed causes no warning if another member accepts the h
   t.notRegex(await closeBesideNewSeed(t, { seedStays: true }), /because the seed /)
   t.notRegex(await closeBesideNewSeed(t, { subscribes: true }), /because the seed /)
 })
+
+for (const closes of ['with it', 'before it'])
+  test(`T7: a seed that starts after the publisher and closes ${closes} causes no warning`, async (t) => {
+    const sim = await simulate({ seed: 1, nodes: ['a', 'b'], seeds: ['a', 'b'] })
+    t.teardown(() => sim.close())
+    await Promise.all([sim.stop('a'), sim.stop('b')])
+    await sim.restart('a')
+    await sim.run(200)
+    await sim.restart('b')
+    await sim.settle(sim.node('a').ready())
+    await sim.settle(sim.node('a').publish('unwanted', 1))
+    const stopped = sim.stop('b')
+    if (closes === 'before it') await stopped
+    await Promise.all([stopped, sim.stop('a')])
+    t.notRegex(sim.trace.join(), /may have missed/)
+  })
