@@ -21,10 +21,14 @@ const WORDING = Symbol.for('zmqnet.wording')
 const METADATA_FULL = Symbol.for('zmqnet.cardFull')
 const BUILT_IN_CALL = /^call "(?<verb>zmqnet\.[\w.]+)" on "(?<peer>[^"]*)"$/
 
-/** Creates a "Cannot ACTION: REASON" error. Without a code, it is INVALID_ARGUMENT and not safe to retry. */
+/**
+ * Creates a "Cannot ACTION: REASON" error. Without a code, it is not safe to retry, and is INVALID_ARGUMENT,
+ * or TOO_LARGE if its cause is.
+ */
 export function cannot(action: { toString(): string }, reason: string, details: Details = {}): ZmqnetError {
   const wording = { action: String(action), reason }
-  const code = details.code ?? 'INVALID_ARGUMENT'
+  const isTooLarge = isError(details.cause) && Reflect.get(details.cause, 'code') === 'TOO_LARGE'
+  const code = details.code ?? (isTooLarge ? 'TOO_LARGE' : 'INVALID_ARGUMENT')
   const all = { ...(details.code === undefined && { safeToRetry: false }), ...details, code }
   return reword(new ZmqnetError({ ...all, message: sentenceOf(wording) }), wording)
 }

@@ -39,6 +39,7 @@ export class PlainPacker {
   #start = 0
   #position = 0
   #values = 0
+  #maxBytes = 0
   #lastLargeBytes = 0
   #isBusy = false
   /** The open objects from CYCLE_DEPTH on. */
@@ -50,11 +51,12 @@ export class PlainPacker {
   }
 
   /** Returns the msgpack of `value`, or undefined if it is not plain data within the limits. */
-  pack(value: unknown): Buffer | undefined {
+  pack(value: unknown, maxBytes = DEFAULT_MAX_BODY_BYTES): Buffer | undefined {
     // Reentrant call: a getter in the value being encoded may itself send a message.
     if (this.#isBusy) return undefined
     this.#isBusy = true
     this.#values = 1
+    this.#maxBytes = maxBytes
     try {
       if (!this.#value(value, 0)) return undefined
       const size = this.#position - this.#start
@@ -245,7 +247,7 @@ export class PlainPacker {
 
   /** A huge body takes the slow path, which measures it before it allocates anything. */
   #isHuge(size: number): boolean {
-    return this.#position - this.#start + size > DEFAULT_MAX_BODY_BYTES
+    return this.#position - this.#start + size > this.#maxBytes
   }
 
   #reserve(size: number): void {

@@ -2,6 +2,7 @@
 
 import test from 'ava'
 import { decodeBody, encodeBody } from '../../../src/core/wire/body.ts'
+import { simulate } from '../../../src/sim/index.ts'
 import { runToEnd } from '../../support/child.ts'
 
 const ENCODER = new URL('../../../src/core/wire/body.js', import.meta.url).href
@@ -60,4 +61,29 @@ test('encodeBody does not mistake a shared reference, or a cycle that toJSON bre
   const arrived = { holes: [null] }
   t.deepEqual(decodeBody(encodeBody(deep)).value, { a: { b: { c: { one: arrived, other: arrived } } } })
   t.deepEqual(decodeBody(encodeBody(parent)).value, { child: { parent: 'id' } })
+})
+
+test('encodeBody accepts a cycle through a plain object if a stateful toJSON ends it', (t) => {
+  let visits = 0
+  const team = { users: [{ toJSON: () => (visits++ === 0 ? { team } : 'id') }] }
+  t.deepEqual(decodeBody(encodeBody(team)).value, { users: [{ team: { users: ['id'] } }] })
+})
+
+test.serial('encodeBody keeps a long string that follows a Buffer of 900 MB', async (t) => {
+  const program = `${PRELUDE}
+console.log(encodeBody({ file: Buffer.alloc(900e6), text: 'x'.repeat(520e6) }).bytes.length)`
+  const { out, err } = await runToEnd(process.execPath, ['--input-type=module', '-e', program])
+  t.is(Number(out), 900e6 + 520e6 + 21, err)
+})
+
+test('call, publish and put reject a body above 2 GiB as TOO_LARGE', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['hub'], store: ['hub'] })
+  const body = Array(3000).fill(Buffer.alloc(1e6))
+  for (const party of [sim.node('hub'), await sim.client('hub')])
+    for (const operation of [
+      () => party.call('save', body, { to: 'hub' }),
+      () => party.publish('files', body),
+      () => party.store.put('file', body),
+    ])
+      await t.throwsAsync(async () => await sim.settle(operation()), { code: 'TOO_LARGE' })
 })
