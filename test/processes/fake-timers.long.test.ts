@@ -33,3 +33,15 @@ for (const [type, loader] of Object.entries(LOADERS))
       out: 'NO_PROVIDER\nNO_PROVIDER\n7\n',
     })
   })
+
+test('timeouts fire after restore() if zmqnet was loaded while Sinon faked the clock', async (t) => {
+  const program = `const clock = require('@sinonjs/fake-timers').install({ toFake: ['Date', 'performance'] })
+const { createNode } = require('zmqnet')
+clock.uninstall()
+createNode({ name: 'hub', bind: '127.0.0.1:0', seeds: [], log: false }).then(async (node) => {
+  console.log(await node.call('nobody', 1, { wait: 50 }).catch(({ code }) => code))
+  await node.close()
+})`
+  const args = ['--input-type=commonjs', '-e', program]
+  t.like(await runToEnd(process.execPath, args, { cwd: '.' }), { code: 0, out: 'NO_PROVIDER\n' })
+})
