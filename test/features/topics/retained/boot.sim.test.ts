@@ -115,3 +115,31 @@ for (const twin of ['has ended', 'still runs'])
       await sim.run(120_000)
       t.deepEqual([seen, await read('hub', 'door')], [[], 'ajar'])
     })
+
+test('with correct clocks, a node that started cut off keeps the later value of its replacement', async (t) => {
+  const wrapProcess = (name, settings, world) => [
+    name === 'twin' ? { ...settings, name: 'sensor' } : settings,
+    world,
+  ]
+  const setup = (node, name) => name === 'hub' && node.keepFor('#')
+  const { sim, write, read } = await scene(t, {
+    nodes: ['hub', 'sensor'],
+    seeds: ['hub'],
+    setup,
+    wrapProcess,
+  })
+  await sim.stop('sensor')
+  sim.partition(['sensor'], ['hub'])
+  await sim.restart('sensor')
+  await write('sensor', 'door', 'older')
+  await sim.run(5000)
+  await sim.add('twin')
+  sim.partition(['sensor'], ['hub', 'twin'])
+  await sim.run(5000)
+  await write('twin', 'door', 'newer')
+  await sim.stop('twin')
+  await sim.run(1000)
+  sim.heal()
+  await sim.run(60_000)
+  t.deepEqual([await read('hub', 'door'), await read('sensor', 'door')], ['newer', 'newer'])
+})
