@@ -12,7 +12,8 @@ import { ROOT } from '../setup.js'
 export const RECORD_PATH = 'docs/internals/release-results.jsonl'
 export const VERDICTS_PATH = 'docs/internals/release-verdicts.md'
 
-const MANUAL = /\.md$|^llms\.txt$|^docs\/.*\.(png|svg)$/
+/** The measured figures count as the manual, so that measuring them again repeats no other step. */
+const MANUAL = /\.md$|^llms\.txt$|^docs\/.*\.(png|svg)$|^bench\/results\//
 
 export function git(...args) {
   return execFileSync('git', args, { cwd: ROOT, encoding: 'utf8', maxBuffer: 2 ** 26 })

@@ -133,6 +133,7 @@ test('release-check reruns only the docs tests after a docs change, and all step
   await repository.commit()
   t.deepEqual(await ranAfter({}), [])
   t.deepEqual(await ranAfter({ 'README.md': 'Hello' }), ['test test/docs'])
+  t.deepEqual(await ranAfter({ 'bench/results/latest.json': '{}' }), ['test test/docs'])
   t.deepEqual(await ranAfter({ 'src/new.ts': '' }), ['test test/docs', 'smoke'])
 })
 
