@@ -8,7 +8,10 @@ import tls from 'node:tls'
 import test, { type ExecutionContext } from 'ava'
 import { type Content, post } from '../../../../../src/integrations/http/workers/url/url-request.ts'
 
-/** The server has reset the connection before the request starts, so a write fails before any read. */
+/**
+ * The server resets the connection before the request's first write, so that write fails before any read. The
+ * request must have begun by then, because newer versions of Node.js refuse a socket with unread data.
+ */
 async function postAfter(t: ExecutionContext, answer: string, content: Content) {
   const server = createServer().listen(0, '127.0.0.1')
   t.teardown(() => void server.close())
@@ -17,11 +20,19 @@ async function postAfter(t: ExecutionContext, answer: string, content: Content) 
   const socket = connect(port, '127.0.0.1').pause()
   t.teardown(() => void socket.destroy())
   const [[theirs]] = await Promise.all([once(server, 'connection'), once(socket, 'connect')])
-  theirs.write(answer, () => theirs.resetAndDestroy())
-  await once(theirs, 'close')
+  for (const name of ['_write', '_writev']) {
+    const write = socket[name].bind(socket)
+    socket[name] = async (...args) => {
+      if (!theirs.destroyed) {
+        theirs.write(answer, () => theirs.resetAndDestroy())
+        await once(theirs, 'close')
+      }
+      write(...args)
+      socket.resume()
+    }
+  }
   const url = new URL(`http://127.0.0.1:${port}`)
   const posted = post(socket, { url, server: 'It', keepAlive() {} }, content)
-  socket.resume()
   return (await posted).response
 }
 
