@@ -57,7 +57,8 @@ export function chooseSteps(steps, words) {
 }
 
 function benchmarkAgainst(commit) {
-  const folder = `dist/releases/${commit}`
+  // Elsewhere in the checkout, the checks of the package would find the release's files.
+  const folder = `node_modules/.cache/release-${commit}`
   const build = `mkdir -p ${folder} && git archive ${commit} | tar -x -C ${folder} && npm run build --prefix ${folder}`
   return {
     name: 'benchmark',
