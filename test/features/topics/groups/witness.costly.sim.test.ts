@@ -197,3 +197,21 @@ test('G21: a worker that starts later does not cancel the "no worker" warning fo
   await sim.run(15_000)
   t.is(warningsOf(sim, /script .*no worker/).length, 1)
 })
+
+test('G21: a new publisher does not warn of no worker while a listed worker with a fast clock is blocked', async (t) => {
+  const { sim, join, values } = await scene(t, ['a', 'b'], { clocks: { a: { wallAheadMs: 60_000 } } })
+  await join('a')
+  await Promise.all([sim.stop('shop'), sim.stop('b')])
+  sim.stall('a', 6000)
+  await Promise.all([sim.restart('shop'), sim.restart('b')])
+  sim
+    .node('b')
+    .subscribe('orders/+', () => {}, { group: 'mail' })
+    .catch(() => {})
+  await sim.run(100)
+  await sim.stop('b')
+  await sim.run(100)
+  await sim.settle(sim.node('shop').publish('orders/1', 1))
+  await sim.run(15_000)
+  t.deepEqual([values(), warningsOf(sim, /no worker/)], [[1], []])
+})
