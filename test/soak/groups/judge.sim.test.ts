@@ -1,4 +1,4 @@
-/** The judge's excuse for a confirmed message that is lost in a partition, on histories that are made up. */
+/** The judge's excuses for a loss in a partition and for a needless gap, on histories that are made up. */
 
 import test from 'ava'
 import { countExcuses, judge, keyOf, newChronicle } from './judge.ts'
@@ -79,4 +79,24 @@ for (const [situation, changes] of Object.entries(ACCEPTED))
 for (const [situation, changes] of Object.entries(REFUSED))
   test(`judge() reports the loss of a confirmed message if ${situation}`, (t) => {
     t.deepEqual(judge(...historyOf(changes)), LOST)
+  })
+
+for (const [
+  situation,
+  { youngCloses = [{ by: 'new', from: 100, to: 200 }], blocked = ['a', 'b'] },
+  count,
+] of [
+  ['a new worker closes while all replicas are blocked', {}, 0],
+  ['a new worker closes while one replica is not blocked', { blocked: ['a'] }, 1],
+  ['all replicas are blocked, but no new worker closes', { youngCloses: [] }, 1],
+])
+  test(`judge() ${count ? 'reports' : 'accepts'} the gap "closed" if ${situation}`, (t) => {
+    const chronicle = {
+      ...newChronicle(false),
+      youngCloses,
+      replicas: [replica('a', false), replica('b', false)],
+      blocks: blocked.map((by) => ({ by, from: 0, to: 3000 })),
+      gaps: [{ reason: 'closed', from: 'script', at: 150 }],
+    }
+    t.is(judge(chronicle, { incidents: [], trace: [], errors: [] }).length, count)
   })

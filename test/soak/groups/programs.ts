@@ -170,7 +170,9 @@ export class Programs {
     const startedAt = sim.incidents.findLast((each) => each.name === name && each.kind === 'up').atMs
     const { incarnation } = sim.node(name)
     const isYoung = sim.now - startedAt < 100
+    const from = sim.now
     await sim.stop(name, { drain })
+    if (isYoung && !this.scripts.has(name)) this.#chronicle.youngCloses.push({ by: name, from, to: sim.now })
     const own = [...sent.values()].filter((one) => one.from === name && one.incarnation === incarnation)
     for (const one of own) one.closedAt = sim.now
     situations.closesRightAfterStart += Number(isYoung && own.length > 0)
