@@ -57,7 +57,14 @@ function checkRoundTrip(value) {
     return assert.match(error.message, /^Cannot encode the body: an invalid Date/)
   }
   assert.deepStrictEqual(comparable(decodeBody(encoded).value), comparable(value))
-  if (encoded.type === 'msgpack') assert.equal(Buffer.compare(encoded.bytes, encodeAnyValue(value).bytes), 0)
+  if (encoded.type === 'msgpack' && !containsNaN(value))
+    assert.equal(Buffer.compare(encoded.bytes, encodeAnyValue(value).bytes), 0)
+}
+
+/** V8 may drop the payload bits of a NaN at any time, so even one encoder can give it different bytes. */
+function containsNaN(value) {
+  if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return Number.isNaN(value)
+  return Object.values(value).some(containsNaN)
 }
 
 function decodePlainly(body) {
