@@ -56,7 +56,9 @@ function checkRoundTrip(value) {
     // A timestamp can lie beyond the range of a Date (B57).
     return assert.match(error.message, /^Cannot encode the body: an invalid Date/)
   }
-  assert.deepStrictEqual(comparable(decodeBody(encoded).value), comparable(value))
+  // The encoder writes -0 as 0 (B53).
+  const sent = comparable(value, (leaf) => (leaf === 0 ? 0 : leaf))
+  assert.deepStrictEqual(comparable(decodeBody(encoded).value), sent)
   if (encoded.type === 'msgpack' && !containsNaN(value))
     assert.equal(Buffer.compare(encoded.bytes, encodeAnyValue(value).bytes), 0)
 }
@@ -75,11 +77,11 @@ function decodePlainly(body) {
   return decoded
 }
 
-/** Replaces invalid dates, which `assert` takes as unequal. */
-function comparable(value) {
+/** Replaces invalid dates, which `assert` takes as unequal. `convert` gets the values without parts. */
+function comparable(value, convert = (leaf) => leaf) {
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? INVALID_DATE : value
-  if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return value
-  if (Array.isArray(value)) return value.map(comparable)
+  if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) return convert(value)
+  if (Array.isArray(value)) return value.map((item) => comparable(item, convert))
   assert.equal(Object.getPrototypeOf(value), Object.prototype)
-  return new Map(Object.entries(value).map(([key, item]) => [key, comparable(item)]))
+  return new Map(Object.entries(value).map(([key, item]) => [key, comparable(item, convert)]))
 }
