@@ -31,6 +31,8 @@ export interface SuspicionTimes {
   readonly hungMs: number
   /** An event loop, local or remote, counts as lagging when its delay exceeds this. */
   readonly punctualMs: number
+  /** The network may pause this long, so a shorter silence gets no probe that could end the link (L17). */
+  readonly pauseMs: number
 }
 
 /** More frequent probes would add no information, because an answer may take longer than this. */
@@ -47,7 +49,7 @@ const HOPS_PER_HEARTBEAT = 4
 const MAX_GRACE_MS = 3000
 
 /** Returns the thresholds for heartbeats that are one to two `tickMs` apart. */
-export function suspicionTimes(tickMs: number): SuspicionTimes {
+export function suspicionTimes(tickMs: number, pauseMs = 0): SuspicionTimes {
   // Heartbeats are at most 2 ticks apart. Another half tick is for the network and the scheduler.
   return {
     // Late enough that a healthy peer is rarely probed, and early enough that the probe's result is due
@@ -59,9 +61,10 @@ export function suspicionTimes(tickMs: number): SuspicionTimes {
     suspectMs: tickMs * 2.5,
     deadMs: tickMs * 3,
     // A loop that is blocked for 20 ticks is not merely slow: no garbage collection takes 10 s.
-    hungMs: tickMs * 20,
+    hungMs: Math.max(tickMs * 20, pauseMs),
     // The thresholds already tolerate four hops of this delay, for the network and the scheduler.
     punctualMs: Math.ceil(tickMs / 5),
+    pauseMs,
   }
 }
 
