@@ -29,6 +29,11 @@ export interface SlowEvent {
 /** All reports about the state of peers. */
 export type LivenessEvent = DetectorEvent | SlowEvent
 
+/** A connection is listed twice if calls wait for its window while a frame waits in its send queue. */
+function sumBytes(queues: readonly Waiting[], connection: ConnectionId): number {
+  return queues.reduce((sum, queue) => sum + (queue.connection === connection ? queue.queuedBytes : 0), 0)
+}
+
 export class SlowPeerDetector {
   /** By slow peer: when one of its frames was last found queued for too long. */
   readonly #lastSlowAt = new Map<string, number>()
@@ -42,12 +47,13 @@ export class SlowPeerDetector {
   }
 
   /** Call this regularly. */
-  check(now: number, queues: Iterable<Waiting>): void {
-    for (const { connection, since, queuedBytes } of queues) {
+  check(now: number, queues: readonly Waiting[]): void {
+    for (const { connection, since } of queues) {
       // A frame that the last check did not see may have waited only for a stall of this process.
       const peer = now - since < SLOW_MS || since > this.#checkedAt ? undefined : this.#peerAt(connection)
       if (peer === undefined) continue
-      if (!this.#lastSlowAt.has(peer)) this.#emit({ kind: 'peer-slow', peer, slow: true, queuedBytes })
+      if (!this.#lastSlowAt.has(peer))
+        this.#emit({ kind: 'peer-slow', peer, slow: true, queuedBytes: sumBytes(queues, connection) })
       this.#lastSlowAt.set(peer, now)
     }
     this.#checkedAt = now

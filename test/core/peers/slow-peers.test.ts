@@ -51,3 +51,9 @@ test('L19: peer-slow is not emitted for a frame that was delayed only by a local
   peers.check(3500, [queue(1, 10)])
   t.is(events.length, 1)
 })
+
+test('L19: peer-slow counts the calls that wait behind a blocked frame, although the send queue is empty', (t) => {
+  const { peers, events } = scene(() => 'bravo')
+  peers.check(SLOW_MS, [{ ...queue(1, 0), queuedBytes: 0 }, queue(1, SLOW_MS - 1)])
+  t.deepEqual(events, [{ kind: 'peer-slow', peer: 'bravo', slow: true, queuedBytes: 100 }])
+})
