@@ -119,9 +119,10 @@ test('the LMDB process ignores SIGTERM, SIGINT, SIGHUP and NODE_OPTIONS, and is 
   t.is(childOf(program), child)
   process.kill(child, 'SIGKILL')
   await endOf(child)
-  // The program may not have noticed yet, and then cannot know.
-  t.regex(await interrupt(), /^3$|^STORE_UNAVAILABLE unknown .* ended with SIGKILL/)
-  t.regex(await interrupt(), /^[34]$/)
+  // The program notices the exit before this write, while it is queued, or after it has been sent.
+  const first = await interrupt()
+  t.regex(first, /^3$|^STORE_UNAVAILABLE (not-sent|unknown) .* ended with SIGKILL/)
+  t.is(await interrupt(), first === '3' ? '4' : '3')
 })
 
 test('a put that times out while the store opens reports "is still opening", not a disk problem', async (t) => {

@@ -95,6 +95,19 @@ test('a commit whose reply is lost when the LMDB process dies is still seen by r
   )
 })
 
+test('a commit that is still queued when the LMDB process dies is not-sent and never applied', async (t) => {
+  const { engine, child } = await opened(t, new Scene(t))
+  // The engine's own listener runs next, before the flush at the end of the turn.
+  const queued = new Promise((resolve) =>
+    child.prependListener('close', () => resolve(put(engine, 'a', '2'))),
+  )
+  child.kill('SIGKILL')
+  const error = await t.throwsAsync(queued, { code: 'STORE_UNAVAILABLE', message: /ended with SIGKILL/ })
+  t.is(error.outcome, 'not-sent')
+  t.is(await get(engine, 'a'), '1')
+  t.like(await put(engine, 'b', '1'), { revision: 2 })
+})
+
 test('after the folder is replaced by an older copy, follow() fails instead of yielding a lost commit', async (t) => {
   const scene = new Scene(t)
   const { engine } = await opened(t, scene)
