@@ -1,6 +1,9 @@
 /**
  * A network that carries packets one way only, between real hosts: network namespaces with a router that
  * drops. Where there can be none, for want of root, the tests say so and are over.
+ *
+ * The file is solo, because it counts deaths with the default tick. If a node stalls for a second after the
+ * cut, its late heartbeat still passes in the open direction, and the node rightly dies twice.
  */
 
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
