@@ -14,7 +14,7 @@ import { HANDLES } from '../report/views.ts'
 import type { NodeDeps } from './deps.ts'
 
 /** The zmqnet version that a node advertises. Must match package.json. */
-export const VERSION = '0.13.0'
+export const VERSION = '0.14.0'
 
 export class LocalMetadata {
   readonly name: string
