@@ -127,13 +127,3 @@ export const GUIDES = {
     status: 'operate/jobs.md',
   },
 }
-
-/** Exports that only programs of release 0.1 need. The page names them, and leaves the rest to the editor. */
-export const ONLY_NAMED = {
-  text: `\`zmqnet/sim\` still exports the scenarios and checkers with which zmqnet tests itself. Tests of an
-    application do not need them:`,
-  names: `runScenario describeVerdict SCENARIOS Scenario ScenarioName Verdict Workload WorkloadOptions judge
-    CHECKERS Checker allAlive linksAreFifo nothingRemains outcomesAreHonest runsOnce settlesOnceInTime
-    staysBounded talliesAddUp History HistoryEntry Asked Counted Finished Handled LinkChanged OperationKind
-    Saw Settled Settlement`,
-}

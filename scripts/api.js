@@ -10,7 +10,7 @@ import { join, normalize } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { SyntaxKind } from 'typescript/unstable/ast'
 import { API, SymbolFlags } from 'typescript/unstable/sync'
-import { ENTRIES, GUIDES, INTRODUCTION, MEMBERS, NOTES, ONLY_NAMED, SUBJECTS } from './api-outline.js'
+import { ENTRIES, GUIDES, INTRODUCTION, MEMBERS, NOTES, SUBJECTS } from './api-outline.js'
 import {
   commentOf,
   declarationsOf,
@@ -66,8 +66,6 @@ class Page {
   #signatures
   /** For each member that was described, the export that has it. Others with the same member refer to it. */
   #described = new Map()
-  /** The lines of the last section. */
-  #deprecated = []
 
   /** `exports` has the symbols of each entry. */
   constructor(checker, exports) {
@@ -81,9 +79,6 @@ class Page {
     const sections = this.#outline()
       .map(([title, symbols]) => [title, symbols.flatMap((symbol) => this.#describe(symbol))])
       .filter(([, blocks]) => blocks.length > 0)
-    const named = wrap(`${ONLY_NAMED.text} ${wordsOf(ONLY_NAMED.names).map(code).join(', ')}.`)
-    const notice = 'These remain for programs of earlier releases. See also [upgrading.md](upgrading.md).'
-    sections.push(['Deprecated', [notice, this.#deprecated.join('\n'), named]])
     const contents = wrap(`${sections.map(([title]) => link(title)).join(' · ')}`)
     const blocks = sections.flatMap(([title, content]) => [`## ${title}`, NOTES[title] ?? [], content].flat())
     return `${[INTRODUCTION, contents, ...blocks].join('\n\n')}\n`
@@ -98,9 +93,7 @@ class Page {
     })
     const rest = main.filter((symbol) => !subjects.some(([, symbols]) => symbols.includes(symbol)))
     const entries = Object.entries(others).map(([name, all]) => {
-      const symbols = all.filter(
-        (one) => !main.includes(one) && !wordsOf(ONLY_NAMED.names).includes(one.name),
-      )
+      const symbols = all.filter((one) => !main.includes(one))
       const valuesFirst = symbols.sort((a, b) => Number(isValue(b)) - Number(isValue(a)))
       return { name, symbols: inOrder(valuesFirst, ENTRIES[name]) }
     })
@@ -108,14 +101,10 @@ class Page {
     return [...subjects, ['Other exports', rest], ...ordered.map(({ name, symbols }) => [name, symbols])]
   }
 
-  /** The blocks of an export; none when it belongs in the last section. */
+  /** The blocks of an export. */
   #describe(symbol) {
     const declarations = declarationsOf(symbol)
     const comment = declarations.map(commentOf).find((text) => text !== '') ?? ''
-    if (comment.startsWith('@deprecated')) {
-      this.#deprecate('', symbol.name, declarations[0])
-      return []
-    }
     const paragraphs = comment.split(/\n\s*\n/).filter((text) => text !== '')
     const members = this.#describeMembers(symbol)
     const content = members.length > 0 ? members.join('\n').trimStart() : this.#describeWhole(declarations)
@@ -159,19 +148,19 @@ class Page {
     const methods = []
     const shared = new Map()
     for (const { name, declarations, isOptional } of inOrder(this.#membersOf(symbol), MEMBERS[symbol.name])) {
-      const current = declarations.filter((node) => !commentOf(node).startsWith('@deprecated'))
-      for (const node of declarations)
-        if (!current.includes(node)) this.#deprecate(`${symbol.name}.`, name, node)
-      const text = this.#describeMember(current, isOptional)
+      const text = this.#describeMember(declarations, isOptional)
       const isMethod =
-        symbol.name in GUIDES && current.some((node) => /^\w+(?:: )?[<(]/.test(this.#signatures.of(node)))
+        symbol.name in GUIDES &&
+        declarations.some((node) => /^\w+(?:: )?[<(]/.test(this.#signatures.of(node)))
       // Equal short lines are the same member only when they have the same source.
       const key =
-        text.length > 80 ? text : `${text} ${current[0]?.getSourceFile().fileName} ${current[0]?.pos}`
+        text.length > 80
+          ? text
+          : `${text} ${declarations[0]?.getSourceFile().fileName} ${declarations[0]?.pos}`
       const owner = this.#described.get(key)
-      if (current.length === 0) continue
+      if (declarations.length === 0) continue
       if (owner !== undefined) shared.set(owner, [...(shared.get(owner) ?? []), name])
-      else if (isMethod) methods.push(this.#describeMethod(symbol.name, name, current))
+      else if (isMethod) methods.push(this.#describeMethod(symbol.name, name, declarations))
       else lines.push(text)
       this.#described.set(key, owner ?? symbol.name)
     }
@@ -229,13 +218,6 @@ class Page {
       declarations: declarationsOf(member).filter((node) => !isInternal(node)),
       isOptional: (member.flags & SymbolFlags.Optional) !== 0,
     }))
-  }
-
-  /** Adds a line to the last section. Whoever still uses a thing knows its types, so they are left out. */
-  #deprecate(owner, name, node) {
-    const parameters = node.parameters?.map((one) => one.name.getText().replace(/^_/, '')).join(', ')
-    const head = code(`${owner}${name}${parameters === undefined ? '' : `(${parameters})`}`)
-    this.#deprecated.push(bullet(head, commentOf(node).replace('@deprecated', '')))
   }
 }
 

@@ -41,8 +41,7 @@ export function describeFlags() {
   return `${blocks.join('\n\n')}\n`
 }
 
-function listCommands({ commands, isDeprecated, options = {}, ...entry }, path) {
-  if (isDeprecated) return []
+function listCommands({ commands, options = {}, ...entry }, path) {
   if (commands === undefined) return [{ ...entry, title: path.join(' '), rows: rowsOf(options) }]
   return Object.entries(commands).flatMap(([word, command]) => listCommands(command, [...path, word]))
 }

@@ -56,6 +56,10 @@ export class BroadcastCollector {
     return this.acked.length >= (this.#until === 'all' ? this.expected : Math.floor((this.expected + 1) / 2))
   }
 
+  get isOpen(): boolean {
+    return this.#isOpen
+  }
+
   get awaitsReplies(): boolean {
     return this.#pending.size > 0
   }
@@ -69,6 +73,12 @@ export class BroadcastCollector {
     if (!this.#isOpen) return
     this.expected += 1
     this.#pending.add(peer)
+  }
+
+  /** Expects one more peer, which cannot get the message. */
+  addMissing(missing: Missing): void {
+    this.expected += 1
+    this.missing.push(missing)
   }
 
   /** Fixes the list of expected peers. Returns true if this ends the broadcast. */

@@ -47,6 +47,12 @@ export function startBroadcast(
   )
   const names = new Set(peers.map(({ name }) => name))
   const broadcast = new BroadcastCollector(now, names, until, isOpen)
+  const addOutdated = (): void => {
+    if (to !== undefined || !isUsersVerb(request.verb)) return
+    for (const { name, text } of core.mesh?.membership.outdated ?? [])
+      if (!names.has(name)) broadcast.addMissing({ peer: name, reason: 'refused', text })
+  }
+  if (!isOpen) addOutdated()
   const outgoing: OutgoingRequest = {
     kind: 'broadcast',
     verb: request.verb,
@@ -85,6 +91,7 @@ export function startBroadcast(
     requests.push(caller.start(at, peer.operations, outgoing))
   }
   const seal = (at: number, problem?: string): void => {
+    if (broadcast.isOpen) addOutdated()
     if (broadcast.seal(problem)) onOver(at, broadcast)
   }
   return { broadcast, requests, extend, seal }

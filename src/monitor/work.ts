@@ -1,6 +1,6 @@
 /**
  * Aggregates the statistics of all members into one row per verb, subscription, task and endpoint. Node
- * metadata is also shown for members that report no statistics, such as those of 0.2.
+ * metadata is also shown for members that report no statistics.
  */
 
 import { groupBy } from '../base/group-by.ts'
@@ -69,7 +69,7 @@ interface VerbSources {
 
 /**
  * Callers and handlers count the same calls, but handlers miss those that never arrive, and the callers'
- * statistics omit clients and 0.2 members. The higher count is therefore used.
+ * statistics omit clients. The higher count is therefore used.
  */
 function verbOf(verb: string, sources: VerbSources): Verb {
   const { called, handled, queues } = sources

@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs'
 import test from 'ava'
+import { FAULT_RANGES } from '../../src/sim/faults.ts'
 import { type Simulation, simulate } from '../../src/sim/index.ts'
-import { FAULT_RANGES } from '../../src/sim/scenarios/faults.ts'
 
 const STEP_MS = 10
 const WORK_MS = 100
@@ -120,7 +120,7 @@ test('store values and persisted retained values survive sim.crash(), and sim.re
 })
 
 test('the doc comment of FaultKind lists each kind of fault with its durations from FAULT_RANGES', (t) => {
-  const rows = readFileSync('src/sim/scenarios/faults.ts', 'utf8').matchAll(/`(\w+)`, (\d+) to (\d+) ms:/g)
+  const rows = readFileSync('src/sim/faults.ts', 'utf8').matchAll(/`(\w+)`, (\d+) to (\d+) ms:/g)
   const stated = [...rows].map(([, kind, least, most]) => [kind, [Number(least), Number(most)]])
   t.deepEqual(Object.fromEntries(stated), FAULT_RANGES)
 })

@@ -5,9 +5,9 @@
 import { createRequire } from 'node:module'
 import test from 'ava'
 import type { Node } from '../../src/node/api/node.ts'
+import { planFaults, unleash } from '../../src/sim/faults.ts'
 import { forEachSeed, type SeedRun } from '../../src/sim/for-each-seed.ts'
 import { CALM } from '../../src/sim/network/conditions.ts'
-import { planFaults, unleash } from '../../src/sim/scenarios/faults.ts'
 
 interface Counter {
   readonly value: number

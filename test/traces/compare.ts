@@ -1,5 +1,7 @@
 /** Plays the same simulations in two builds of `zmqnet/sim`, and finds where their traces part. */
 
+import { runScenario, SCENARIOS } from '../sim/scenarios/scenarios.ts'
+
 const NODES = ['alpha', 'bravo', 'charlie']
 const ROUNDS = 30
 
@@ -35,12 +37,10 @@ async function playFeatures({ simulate }, seed: number) {
 
 async function traceOf(build, name: string, seed: number): Promise<readonly string[]> {
   if (name === 'features') return (await playFeatures(build, seed)).trace
-  return (await build.runScenario(name, seed)).simulation.trace
+  return (await runScenario(name, seed, { build })).simulation.trace
 }
 
-export function listRuns(build): string[] {
-  return [...Object.keys(build.SCENARIOS), 'features']
-}
+export const RUNS = [...Object.keys(SCENARIOS), 'features']
 
 /** Returns the number of lines that are equal, and the first two that differ, if any. */
 export async function compareTraces(builds, name: string, seed: number) {

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { probe } from '../support/child.ts'
 import { builtCommit } from '../support/release-build.ts'
-import { compareTraces, listRuns } from './compare.ts'
+import { compareTraces, RUNS } from './compare.ts'
 
 const USAGE =
   'Usage: npm run traces -- COMMIT [OTHER_COMMIT [SEEDS]]; the default is the working tree, and 5 seeds'
@@ -29,9 +29,8 @@ function loadBuild(revision: string | undefined) {
 const [first, second, seeds = '5'] = process.argv.slice(2)
 if (first === undefined || !/^[1-9]\d*$/.test(seeds)) quit(USAGE)
 const builds = [loadBuild(first), loadBuild(second)]
-const names = listRuns(builds[0]).filter((name) => listRuns(builds[1]).includes(name))
 let [equalLines, differing] = [0, 0]
-for (const name of names)
+for (const name of RUNS)
   for (let seed = 1; seed <= Number(seeds); seed += 1) {
     const { lines, difference } = await compareTraces(builds, name, seed)
     equalLines += lines
@@ -39,6 +38,6 @@ for (const name of names)
     differing += 1
     console.log(`${name}, seed ${seed}, line ${lines + 1}:\n  - ${difference[0]}\n  + ${difference[1]}`)
   }
-console.log(`${differing} of ${names.length * Number(seeds)} traces differ; ${equalLines} lines are equal.`)
+console.log(`${differing} of ${RUNS.length * Number(seeds)} traces differ; ${equalLines} lines are equal.`)
 console.log(LIMITS)
 process.exit(differing === 0 ? 0 : 1)

@@ -36,7 +36,7 @@ export interface Certificate {
   readonly until?: number | undefined
   /** The verbs that a client may use; all if missing. Members may use all verbs. */
   readonly allow?: readonly string[] | undefined
-  /** Nodes up to 0.4 ignore scopes, so scopes only add to `allow`, which must then be present. */
+  /** Scopes only add to `allow`, which must then be present. */
   readonly scopes?: Scopes | undefined
 }
 

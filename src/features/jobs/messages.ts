@@ -6,7 +6,6 @@
 import { optional, record, type TypeOf, text, where } from '../../base/shapes.ts'
 import { StoredJob } from './records.ts'
 
-/** A 0.6 runner supports only `cancel` and `retry`. */
 const NAMES = ['cancel', 'retry', 'promote', 'replace'] as const
 
 /**

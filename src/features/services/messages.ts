@@ -7,13 +7,13 @@ import * as shape from '../../base/shapes.ts'
 
 /**
  * Offers a free slot to a caller that was refused. The body is the verb. The reply false declines the slot. A
- * number asks to hold it for that many milliseconds; version 0.6 treats a number as true.
+ * number asks to hold it for that many milliseconds.
  */
 export const FREE = 'zmqnet.free'
 
 /**
  * Asks a member whether it has a free slot. The body is the verb. If the reply is false, the caller is queued
- * for a FREE, as after a refused call. Members before 0.7 do not know this verb.
+ * for a FREE, as after a refused call.
  */
 export const WANT = 'zmqnet.want'
 
@@ -46,5 +46,5 @@ export const ClientSend = shape.tuple({
   body: shape.anything,
 })
 
-/** The members' capacity, attached to the reply to a client's `map` call. Nodes of version 0.2 omit it. */
+/** The members' capacity, attached to the reply to a client's `map` call. */
 export const CapacityReport = shape.record({ providers: shape.count, places: shape.number })

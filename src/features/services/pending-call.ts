@@ -16,7 +16,7 @@ import {
   timesOf,
   workMsOf,
 } from '../../node/facades/calls.ts'
-import { checkOptions, milliseconds, NO_OPTIONS, unmet } from '../../node/facades/checks.ts'
+import { checkOptions, NO_OPTIONS, unmet } from '../../node/facades/checks.ts'
 import type { BodySnapshot } from '../../node/facades/wire.ts'
 import type { Host, InnerOptions } from '../../node/host.ts'
 import { checkWhere, type Labels } from './members.ts'
@@ -98,8 +98,6 @@ export class PendingCall implements WaitQueueNode<PendingCall> {
       throw unmet('key', 'a string or a number', key, action)
     if (where !== undefined) checkWhere(action, where)
     const { deadlineAt, retries } = timesOf(now, options, REQUEST_RETRY_POLICY)
-    // 0 and Infinity are accepted. Version 0.2 checked `wait` only when the call had to wait.
-    if (wait !== 0 && wait !== Number.POSITIVE_INFINITY) milliseconds('wait', wait)
     this.snapshot = snapshotOf(action, body)
     this.verb = verb
     if (options === NO_OPTIONS) this.options = options

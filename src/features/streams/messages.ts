@@ -16,7 +16,7 @@ export interface Opening {
   readonly hasInput: boolean
   /** True if the reader accepts BUSY_WINDOW_BYTES before its first credit. */
   readonly isBusy: boolean
-  /** True if a busy reader wants them only after its ADVANCE_CREDIT. A provider of 0.10 does not wait. */
+  /** True if a busy reader wants them only after its ADVANCE_CREDIT. */
   readonly isDeferred: boolean
 }
 

@@ -5,12 +5,10 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { MessageHandler } from '@nestjs/microservices'
-import { cannot, isMetadataFull } from '../../base/wording.ts'
+import { cannot } from '../../base/wording.ts'
 import type { GroupOptions } from '../../features/topics/api.ts'
 
 const DEFAULT_CONCURRENCY = 100
-/** The largest `prefetch` that a group accepts. */
-const MAX_PREFETCH = 1024
 
 /** The handlers that share one subscription. */
 export interface Chain {
@@ -19,8 +17,6 @@ export interface Chain {
   last: MessageHandler
   /** Undefined with `group: false`. */
   readonly options: GroupOptions | undefined
-  /** The chain that contains the event's first handler. Undefined in that chain itself. */
-  readonly main: Chain | undefined
 }
 
 type Defaults = Partial<Pick<GroupOptions, 'group' | 'concurrency' | 'prefetch'>>
@@ -41,11 +37,11 @@ export function chainsOf(
   for (const handler of unlinked(head)) {
     const group = groupOf(handler) ?? groupOfHead
     const { concurrency = server.concurrency ?? DEFAULT_CONCURRENCY, orderBy } = handler.extras ?? {}
-    const prefetch = prefetchOf(handler.extras, `the event "${pattern}"`, warn) ?? server.prefetch ?? 0
+    const prefetch = handler.extras?.prefetch ?? server.prefetch ?? 0
     const options = group === false ? undefined : { group, concurrency, prefetch, orderBy }
     const chain = chains.get(group)
     if (chain === undefined) {
-      chains.set(group, { pattern, first: handler, last: handler, options, main: chains.get(groupOfHead) })
+      chains.set(group, { pattern, first: handler, last: handler, options })
       continue
     }
     chain.last.next = handler
@@ -57,30 +53,6 @@ export function chainsOf(
       )
   }
   return [...chains.values()]
-}
-
-/** An invalid value only warns, because it may be meant for another transport, and 0.5 accepted it. */
-export function prefetchOf(
-  given: Pick<Defaults, 'prefetch'> | undefined,
-  owner: string,
-  warn: (text: string) => void,
-): number | undefined {
-  const prefetch = given?.prefetch
-  if (prefetch === undefined) return undefined
-  if (Number.isInteger(prefetch) && prefetch >= 0 && prefetch <= MAX_PREFETCH) return prefetch
-  warn(`The "prefetch" of ${owner} is ignored, because it is not a whole number from 0 to ${MAX_PREFETCH}`)
-  return undefined
-}
-
-/** Appends a chain whose subscription failed to the main chain, as in 0.5. Returns the warning. */
-export function fallBack({ pattern, first, last, options }: Chain, main: Chain, cause: Error): string {
-  main.last.next = first
-  main.last = last
-  const reason = isMetadataFull(cause)
-    ? 'The group does not fit into the metadata of the node; use shorter patterns'
-    : cause.message
-  const group = options?.group ?? false
-  return `The handlers of the event "${pattern}" in the group "${group}" run with its first one. ${reason}`
 }
 
 function unlinked(handler: MessageHandler): MessageHandler[] {

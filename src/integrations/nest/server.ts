@@ -22,7 +22,7 @@ import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { KnownOptionNames } from '../../node/facades/checks.ts'
 import { hostOf, type InnerContext } from '../../node/host.ts'
 import { ZmqnetContext } from './context.ts'
-import { type Chain, chainsOf, fallBack, prefetchOf } from './events.ts'
+import { type Chain, chainsOf } from './events.ts'
 import { outcomeOf } from './jobs.ts'
 import { listen, noteServing } from './link.ts'
 import { bodyOf, checkLiteral, failureOf, topicOf, VALUES } from './packets.ts'
@@ -100,38 +100,27 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
     const verbs = all.filter(([, handler]) => !handler.isEventHandler)
     const warn = (text: string): void => this.logger.warn(text)
     for (const [pattern] of all) checkLiteral(pattern, warn)
-    const defaults = { ...this.#options, prefetch: prefetchOf(this.#options, 'the server', warn) ?? 0 }
     const chains = all
       .filter(([, handler]) => handler.isEventHandler)
-      .flatMap((event) => chainsOf(event, defaults, warn))
+      .flatMap((event) => chainsOf(event, this.#options, warn))
     await this.whenReady(() => this.#register(verbs, chains))
   }
 
   async #register(verbs: readonly [string, MessageHandler][], chains: readonly Chain[]): Promise<void> {
-    const mains = chains.filter(({ main }) => main === undefined)
-    const subscriptions: Promise<TopicSubscription | undefined>[] = mains.map((chain) =>
-      this.#subscribe(chain),
-    )
+    const subscriptions = chains.map((chain) => this.#subscribe(chain))
     const handled: string[] = []
     try {
       for (const [pattern, handler] of verbs) {
         this.#handle(pattern, handler)
         handled.push(pattern)
       }
-      // Extra groups get the remaining metadata capacity. This runs in one turn, before any event arrives.
-      for (const chain of chains) {
-        const { main } = chain
-        if (main === undefined) continue
-        const refused = (cause: Error): undefined => void this.logger.warn(fallBack(chain, main, cause))
-        subscriptions.push(this.#subscribe(chain).catch(refused))
-      }
       await Promise.all(subscriptions)
     } catch (cause) {
       for (const pattern of handled) this.#node.unhandle(pattern)
-      await Promise.allSettled(subscriptions.map(async (each) => (await each)?.close()))
+      await Promise.allSettled(subscriptions.map(async (each) => (await each).close()))
       if (!isMetadataFull(cause)) throw cause
       throw cannot(
-        `serve ${verbs.length} message patterns and ${mains.length} event patterns`,
+        `serve ${verbs.length} message patterns and ${chains.length} event patterns`,
         'a node has 16 KiB for all its patterns, and 8 KiB of these for events with their group; use ' +
           'shorter patterns, let one carry several kinds of message, or split the controllers among services',
       )

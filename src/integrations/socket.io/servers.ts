@@ -81,9 +81,8 @@ export class PeerServers {
     if (early !== undefined && item !== undefined && !early.queue.add(item)) early.dropped += 1
   }
 
-  /** Does nothing if `uid` belongs to a 0.2 server. */
   respond(uid: string, message: Message): void {
-    if (uid.startsWith(UID_PREFIX)) this.#write(uid.slice(UID_PREFIX.length), encode(message))
+    this.#write(uid.slice(UID_PREFIX.length), encode(message))
   }
 
   #write(member: string, item: Uint8Array | undefined): void {

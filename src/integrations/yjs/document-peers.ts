@@ -38,7 +38,7 @@ export class DocumentPeers {
 
   #ask(to: string): Promise<boolean> {
     return this.#host.call(VERB, Message.encode({ name: ANY_DOCUMENT }), { to, ...CALL }).then(
-      (reply) => reply !== false,
+      (reply) => reply === true,
       (error: ZmqnetError) => {
         if (error.code === 'UNKNOWN_VERB') return false
         this.forget(to)

@@ -9,10 +9,7 @@ const { bytes, count, flag, listOf, optional, record, text, tuple, where } = sha
 export const VERB = 'zmqnet.yjs'
 /** A call fails after 10 s without progress, but may take longer while transferring a large document. */
 export const CALL = { timeout: 1000, retries: 9, deadline: 60_000, whenDown: 'fail' } as const
-/**
- * Not a valid document name. A message with it asks whether a node has any document. The reply is a boolean,
- * or empty from a 0.2 node.
- */
+/** Not a valid document name. A message with it asks whether a node has any document. */
 export const ANY_DOCUMENT = ''
 
 /** A number of changes, and the id of the provider that made them. */

@@ -19,7 +19,7 @@ export interface JobCall {
 export interface JobRun {
   readonly attempt: number
   readonly deadlineAt: number
-  readonly attempts: number | undefined
+  readonly attempts: number
   /** Only the first outcome counts. */
   end(outcome: CallOutcome): void
   /** Ends the attempt as done, but without its result. Returns the reply that tells the runner so. */

@@ -6,7 +6,7 @@
 import type { BodyValue } from '../api/messages.ts'
 import type { PeerView } from '../api/views.ts'
 
-/** The unprefixed feature keys of 0.2. Newer ones begin with "zmqnet.". */
+/** The feature keys without a prefix. All others begin with "zmqnet.". */
 const PLAIN_KEYS = ['handles', 'concurrency', 'needs', 'tasks', 'documents'] as const
 const ESCAPE = 'zmqnet.user.'
 

@@ -74,7 +74,6 @@ export function packError(thrown: unknown, withFrames = false): Packed {
   }
 }
 
-/** A 0.2 node sends no `details`. */
 export function unpackError({ code, text, details }: Packed): RemoteError {
   const fields = readDetails(details)
   const status = scalarOf(fields.status)

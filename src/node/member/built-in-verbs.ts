@@ -116,7 +116,7 @@ async function revoke(deps: Deps, body: BodyValue, context: CallContext): Promis
 
 /**
  * The statement is signed, so any sender is accepted. The save receipt is appended to the returned list,
- * because a 0.2 member forwards only that list. The 0.2 CLI does not request a receipt.
+ * which is all that a member forwards.
  */
 function applyRevocation(deps: Deps, body: BodyValue): RevokeAnswer['connected'] {
   const { name, statement, wantsReceipt } = (body ?? {}) as Record<string, unknown>

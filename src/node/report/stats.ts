@@ -1,6 +1,6 @@
 /**
  * The statistics that a member reports about its recent work, in reply to STATS_VERB. The dashboard
- * aggregates the replies of all members. Members of 0.2 do not support the verb.
+ * aggregates the replies of all members.
  */
 
 import { count, flag, listOf, optional, record, type TypeOf, tuple, where } from '../../base/shapes.ts'

@@ -12,7 +12,7 @@ import {
   type ReplyOf,
   type VerbOf,
 } from '../../../src/index.ts'
-import { simulate, type Workload } from '../../../src/sim/index.ts'
+import { simulate } from '../../../src/sim/index.ts'
 
 interface Order {
   item: 'tea' | 'coffee'
@@ -78,9 +78,8 @@ async function simulateContract() {
   const reply: number = await (await sim.client('a')).call('page', 1)
   // @ts-expect-error: the contract has no such verb
   await sim.node('a').call('nothing')
-  const look = (workload: Workload) => workload.look(sim)
 
-  return [reply, look]
+  return reply
 }
 
 /** This function and the next two also compile with 0.9. */

@@ -2,8 +2,8 @@
 
 import test from 'ava'
 import fc from 'fast-check'
+import { FAULT_RANGES, type FaultKind, planFaults, unleash } from '../../../src/sim/faults.ts'
 import { CALM } from '../../../src/sim/network/conditions.ts'
-import { FAULT_RANGES, type FaultKind, planFaults, unleash } from '../../../src/sim/scenarios/faults.ts'
 import { randomFor } from '../../../src/sim/seeds.ts'
 import { simulate } from '../../../src/sim/simulate.ts'
 import { validateSkew } from '../../../src/sim/time/clock.ts'

@@ -5,8 +5,8 @@ import type { NodeSettings } from '../../../src/config/settings.ts'
 import type { Node } from '../../../src/node/api/node.ts'
 import { startNode } from '../../../src/node/member/node.ts'
 import type { World } from '../../../src/node/runtime/world.ts'
-import { runScenario } from '../../../src/sim/scenarios/scenarios.ts'
 import { startNaiveNode } from '../naive-node.ts'
+import { runScenario } from './scenarios.ts'
 
 test('the "lossy" scenario detects a faulty node that runs a handler again for retries and duplicates', async (t) => {
   const verdict = await runScenario('lossy', 1, { startNode: startNaiveNode })

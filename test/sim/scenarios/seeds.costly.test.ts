@@ -3,13 +3,8 @@
  */
 
 import test from 'ava'
-import {
-  describeVerdict,
-  runScenario,
-  SCENARIOS,
-  type ScenarioName,
-} from '../../../src/sim/scenarios/scenarios.ts'
 import { IS_QUICK, longTest } from '../../support/long.ts'
+import { describeVerdict, runScenario, SCENARIOS, type ScenarioName } from './scenarios.ts'
 
 const SEEDS = [0, 1, 2, 3, 4]
 

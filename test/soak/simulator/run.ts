@@ -1,7 +1,7 @@
 /** The scenarios of `zmqnet/sim`: faults, recovery, and then the checkers of the core. */
 
 import { writeFileSync } from 'node:fs'
-import { runScenario, SCENARIOS } from '../../../src/sim/scenarios/scenarios.ts'
+import { runScenario, SCENARIOS } from '../../sim/scenarios/scenarios.ts'
 import { judgedOptions } from '../quiet.ts'
 import { below, scenarioOf } from '../subject.ts'
 

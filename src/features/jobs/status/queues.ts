@@ -92,7 +92,7 @@ async function readAll(list: List, only: readonly string[] | undefined, wallNow:
     later: await read('later', { most: MAX_DUE, pick: dueOf, isEnd: before(wallNow) }),
     running: await read('running', { most: records.MAX_RUNNING, pick: attemptOf }),
     former: await read('former', { most: records.MAX_RUNNING, pick: attemptOf }),
-    // Counted by a scan, because a 0.6 runner or an import would lose a stored counter.
+    // Counted by a scan, because an import would lose a stored counter.
     retrying: await read('later', {
       most: MAX_DUE,
       pick: retryOf,

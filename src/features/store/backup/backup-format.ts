@@ -39,7 +39,7 @@ export class ExportWriter {
     return this.#line({ zmqnet: 'store', format: FORMAT, id, token })
   }
 
-  /** `expiresIn` counts from `readAt`. An expiring value is nested, so release 0.4 rejects its line. */
+  /** `expiresIn` counts from `readAt`. */
   entry(action: string, { key, value: sealed, expiresIn: ttl }: Change, readAt: number): string {
     if (sealed === undefined) return this.#line({ key, deleted: true })
     const fields = fieldsOfValue(action, key, sealed)

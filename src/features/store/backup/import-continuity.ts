@@ -37,8 +37,7 @@ export class RestoreDuringImportCheck {
     const { store, revision, generation } = await operations.ask('list', CURSOR_PROBE, step())
     const before = this.#cursor ?? { store, revision, generation }
     this.#cursor = { store, revision, generation }
-    // A 0.3 node on the route omits the generation.
-    const isSame = generation === undefined || (before.generation ?? generation) === generation
+    const isSame = before.generation === generation
     this.isLost = store !== before.store || revision < before.revision
     if (!this.isLost && !isSame) {
       const { revision: after, generation: former } = before

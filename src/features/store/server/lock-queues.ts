@@ -97,8 +97,7 @@ export class LockWaitQueues {
       waiter.open = open
       waiter.cancel = this.#clock.after(waitMs, () => {
         open.isOver = true
-        if (request.asksAgain === true)
-          waiter.cancel = this.#clock.after(QUEUED_MS, () => queue.state === 'queued' && end({}))
+        waiter.cancel = this.#clock.after(QUEUED_MS, () => queue.state === 'queued' && end({}))
         this.advance(name)
       })
       this.advance(name)

@@ -33,7 +33,7 @@ export const IMPORTS = 'i/'
 /** An ended generation: the revision that began it, and the last one that its successor had read. */
 const Ancestor = tuple({ generation: text, from: count, head: count })
 
-/** A token is an owner record's revision plus the `offset` at that time. 0.3 writes no generations. */
+/** A token is an owner record's revision plus the `offset` at that time. 0.3 stored no generations. */
 export const Meta = record({
   format: count,
   id: text,

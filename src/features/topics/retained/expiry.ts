@@ -1,6 +1,6 @@
 /**
  * MQTT 5 expiry for retained values. Each replica independently replaces an expired value with the same
- * tombstone, so nothing is published. Replicas on 0.3 fetch that tombstone like any other.
+ * tombstone, so nothing is published.
  */
 
 import { type Entry, isTombstone, usersHeadersOf } from './entry.ts'

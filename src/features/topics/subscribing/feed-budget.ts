@@ -50,7 +50,7 @@ export class FeedBudget {
 
   /**
    * True if this many subscriptions of clients leave room for one message on each of their topics. Those that
-   * would fit without parking are always admitted, as they are by earlier releases.
+   * would fit without parking are always admitted.
    */
   admits(count: number): boolean {
     const { heapBytes } = this.#host

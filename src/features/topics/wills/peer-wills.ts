@@ -28,7 +28,7 @@ type OwnHost = Host<'members' | 'shutdown' | 'calls'>
 const GRACE_MS = 5000
 /**
  * Length of each member's time slot. Members beyond MAX_SLOTS share the last one, to bound the delay when
- * nodes on 0.2 and newcomers leave their slots unused.
+ * newcomers leave their slots unused.
  */
 const SLOT_MS = 700
 const MAX_SLOTS = 4

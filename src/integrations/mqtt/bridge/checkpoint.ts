@@ -26,8 +26,8 @@ interface Notice {
   readonly syncedAgoMs: number
   /** Null when the broker has never had a session with this id. */
   readonly connectedAgoMs: number | null
-  /** The rollback detector's count. Nodes of version 0.3 omit it. */
-  readonly count?: number
+  /** The rollback detector's count. */
+  readonly count: number
   /** The highest settled sequence number, by publisher and topic. */
   readonly done: readonly (readonly [stream: string, seq: number])[]
 }
@@ -245,7 +245,7 @@ export class BridgeCheckpoint {
     for (const [stream, seq] of done) this.#done.set(stream, Math.max(seq, this.#done.get(stream) ?? 0))
   }
 
-  #onNotice(from: string, { clientId, syncedAgoMs, connectedAgoMs, count = 0, done }: Notice): void {
+  #onNotice(from: string, { clientId, syncedAgoMs, connectedAgoMs, count, done }: Notice): void {
     const { host, backlog } = this.#deps
     const { now } = host
     const incarnation = host.peers().find(({ name }) => name === from)?.incarnation
@@ -274,7 +274,7 @@ function streamOf({ writer, topic }: Item): string {
 }
 
 function isNotice(body: unknown): body is Notice {
-  const { clientId, syncedAgoMs, connectedAgoMs, count = 0, done } = Object(body)
+  const { clientId, syncedAgoMs, connectedAgoMs, count, done } = Object(body)
   return (
     typeof clientId === 'string' &&
     Number.isFinite(syncedAgoMs) &&

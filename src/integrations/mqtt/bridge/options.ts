@@ -130,7 +130,7 @@ function tlsOf(protocol: keyof typeof PORTS, tls: MqttBridgeOptions['tls']): Tls
   const report: Report = (path, message) => {
     throw argError(`"${path}" ${message}`)
   }
-  // Earlier releases passed a certificate revocation list through, and programs may rely on that.
+  // Dropping a certificate revocation list would let a revoked broker in.
   const crl = readPem(Reflect.get(tls, 'crl'), 'tls.crl', report)
   return { ...readTls(tls, report), ...(crl && { crl }) }
 }

@@ -57,7 +57,6 @@ export class DeliveryHistory {
   /** Prepends the queue of an earlier session. Returns how many of its messages were dropped as stale. */
   merge(session: MqttSession, earlier: readonly Pending[]): number {
     const record = this.#records.get(session)
-    const topics = new Set(Array.from(record?.values() ?? [], ({ topic }) => topic))
     const queued = new Set(session.pending().map(({ item }) => 'message' in item && idOf(item.message)))
     const kept: Pending[] = []
     let overtaken = 0
@@ -66,10 +65,9 @@ export class DeliveryHistory {
       const { from, incarnation, topic, seq } = item.message
       const range = record?.get(`${from} ${topic}`)
       const isSame = range?.incarnation === incarnation
-      if (from !== '' && queued.has(idOf(item.message))) continue
+      if (queued.has(idOf(item.message))) continue
       if (isSame && seq >= range.first && seq <= range.last) continue
-      // A zmqnet 0.4 endpoint does not send the publisher's name.
-      const isOutdated = from === '' ? topics.has(topic) : incarnation < (range?.incarnation ?? 0)
+      const isOutdated = incarnation < (range?.incarnation ?? 0)
       if (record === undefined || isOutdated || (isSame && seq < range.first)) overtaken += 1
       else kept.push({ item, packetId: 0 })
     }

@@ -9,7 +9,7 @@ import { DueCursor } from './due-cursor.ts'
 import type { Page, Read } from './round.ts'
 import { jobIn } from './transitions.ts'
 
-/** Extra entries to load per round after finding stale ones, which a 0.6 runner leaves behind. */
+/** Extra entries to load per round after finding stale ones, which a 0.6 runner left in the store. */
 const STALE_SWEEP_SIZE = 256
 
 interface Index {

@@ -1,7 +1,7 @@
 /** The caller's side of shutdown admission (E5). */
 
 import test from 'ava'
-import { ShutdownAdmission } from '../../../src/compat/heuristics/admission.ts'
+import { ShutdownAdmission } from '../../../src/node/member/admission.ts'
 
 test('E5: ShutdownAdmission resends the calls that it covers, including one rejected during its query', async (t) => {
   const [resent, rejected] = [[], { by: 1 }]
@@ -10,17 +10,14 @@ test('E5: ShutdownAdmission resends the calls that it covers, including one reje
     request: {},
   }))
   const to = { peer: 'closing', pending: { all: () => pending } }
-  const caller = { pending: { all: () => [running], get: () => running } }
-  const running = { caller, ticket: {}, message: { kind: 'request' } }
   const core = {
-    inbound: { runningCount: 1, callers: () => [caller] },
     outbound: { caller: { resend: (_, { sequence }) => resent.push(sequence) } },
   }
-  const attempt = async () => {
+  const ask = async () => {
     for (const operation of pending) operation.rejected = rejected
     return true
   }
   const driver = { core, afterCommand: () => pending.splice(0) }
-  await new ShutdownAdmission({ driver, operations: { attempt } }).seek(to)
+  await new ShutdownAdmission({ driver, servesMember: () => true, ask }).seek(to)
   t.deepEqual(resent, [1, 2])
 })

@@ -4,10 +4,10 @@
  * replayed; `unleash` applies it to a simulation. After the last fault, the mesh must recover by itself.
  */
 
-import type { Random } from '../../base/random.ts'
-import type { LinkFaults } from '../network/conditions.ts'
-import type { Simulation } from '../simulate.ts'
-import type { ClockSkew } from '../time/clock.ts'
+import type { Random } from '../base/random.ts'
+import type { LinkFaults } from './network/conditions.ts'
+import type { Simulation } from './simulate.ts'
+import type { ClockSkew } from './time/clock.ts'
 
 /** One fault. It begins at `atMs` and lasts for `forMs`, in virtual milliseconds. */
 export type Fault = FaultTime &

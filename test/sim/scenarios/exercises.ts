@@ -3,9 +3,9 @@
  * failures, so these exercises check goodput and the nodes' view of their peers. Each returns its failures.
  */
 
-import type { ZmqnetError } from '../../errors.ts'
-import { randomFor } from '../seeds.ts'
-import type { Simulation } from '../simulate.ts'
+import type { ZmqnetError } from '../../../src/errors.ts'
+import { randomFor } from '../../../src/sim/seeds.ts'
+import type { Simulation } from '../../../src/sim/simulate.ts'
 
 const VERB = 'flood'
 /** The length of the flood, in deadlines. The first two are not measured, so that the caller can adapt. */

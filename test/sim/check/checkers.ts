@@ -5,7 +5,7 @@
  * Checkers deliberately treat the nodes as black boxes, and know nothing of how a guarantee is implemented.
  */
 
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../../src/base/group-by.ts'
 import { nothingRemains, staysBounded } from './check-leaks.ts'
 import { linksAreFifo } from './check-order.ts'
 import { crashed, settleByMs } from './due-times.ts'

@@ -3,10 +3,10 @@
  * hold nothing. This detects a leak long before it exhausts memory, without inspecting a node's internals.
  */
 
-import { AWAITS_TIMEOUT_MS } from '../../node/member/deadlock-check.ts'
+import { AWAITS_TIMEOUT_MS } from '../../../src/node/member/deadlock-check.ts'
+import type { Remains } from '../../../src/sim/incident-log.ts'
 import { settleByMs } from './due-times.ts'
 import type { Asked, History } from './history.ts'
-import type { Remains } from './incident-log.ts'
 
 /**
  * Maximum `pending` count of a node, per peer: 65,536 requests, 32,768 one-way messages in flight and 65,536

@@ -3,9 +3,9 @@
  * history is recorded outside the nodes, so that a bug in a node's own bookkeeping cannot mislead a checker.
  */
 
-import type { ErrorCode, Outcome } from '../../errors.ts'
-import type { PeerState } from '../../node/api/views.ts'
-import type { Disorder, Incident, Remains } from './incident-log.ts'
+import type { ErrorCode, Outcome } from '../../../src/errors.ts'
+import type { PeerState } from '../../../src/node/api/views.ts'
+import type { Disorder, Incident, Remains } from '../../../src/sim/incident-log.ts'
 
 /** The kind of an operation. */
 export type OperationKind = 'request' | 'send' | 'broadcast'

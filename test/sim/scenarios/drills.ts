@@ -8,10 +8,10 @@
  * does.
  */
 
-import { textOfThrown } from '../../base/wording.ts'
-import type { Handler } from '../../node/api/messages.ts'
-import type { Node } from '../../node/api/node.ts'
-import type { Simulation } from '../simulate.ts'
+import { textOfThrown } from '../../../src/base/wording.ts'
+import type { Handler } from '../../../src/node/api/messages.ts'
+import type { Node } from '../../../src/node/api/node.ts'
+import type { Simulation } from '../../../src/sim/simulate.ts'
 
 const VERB = 'drill'
 /**

@@ -3,17 +3,17 @@
  * minute, then recovery, then the checks. CI runs each with a few seeds, `npm run soak` with hundreds.
  */
 
-import type { Random } from '../../base/random.ts'
-import { textOfThrown } from '../../base/wording.ts'
+import type { Random } from '../../../src/base/random.ts'
+import { textOfThrown } from '../../../src/base/wording.ts'
+import { type FaultKind, planFaults, unleash } from '../../../src/sim/faults.ts'
+import { CALM, type LinkFaults } from '../../../src/sim/network/conditions.ts'
+import { DEFAULT_QUEUE_BYTES } from '../../../src/sim/network/network.ts'
+import type { SimOptions } from '../../../src/sim/options.ts'
+import { randomFor } from '../../../src/sim/seeds.ts'
+import { type Simulation, simulate } from '../../../src/sim/simulate.ts'
 import { allEndWell, judge } from '../check/checkers.ts'
-import { CALM, type LinkFaults } from '../network/conditions.ts'
-import { DEFAULT_QUEUE_BYTES } from '../network/network.ts'
-import type { SimOptions } from '../options.ts'
-import { randomFor } from '../seeds.ts'
-import { Simulation } from '../simulate.ts'
 import { drill } from './drills.ts'
 import { overload, replace } from './exercises.ts'
-import { type FaultKind, planFaults, unleash } from './faults.ts'
 import { Workload, type WorkloadOptions } from './workload.ts'
 
 /** The definition of a scenario. Times are in virtual milliseconds. */
@@ -40,8 +40,6 @@ export interface Scenario {
   readonly seeds?: readonly string[]
   /** The last phase, on a fault-free network. Returns its failures. Default: the built-in drills. */
   readonly exercise?: (simulation: Simulation) => Promise<string[]>
-  /** @deprecated Has no effect. */
-  readonly machines?: SimOptions['machines']
 }
 
 const THREE = ['alpha', 'bravo', 'charlie'] as const
@@ -232,7 +230,7 @@ export interface Verdict {
 export async function runScenario(
   name: ScenarioName,
   seed: number,
-  parts: Pick<SimOptions, 'startNode'> = {},
+  { build = { simulate }, ...parts } = {},
 ): Promise<Verdict> {
   const scenario: Scenario = SCENARIOS[name]
   const { nodes, workload: options, queueBytes = DEFAULT_QUEUE_BYTES } = scenario
@@ -243,7 +241,7 @@ export async function runScenario(
       : scenario.network
   const workload = new Workload({ seed, ...options })
   const { setup } = workload
-  const simulation = new Simulation({
+  const simulation = await build.simulate({
     ...parts,
     seed,
     nodes,
@@ -256,7 +254,6 @@ export async function runScenario(
   })
   const faults: string[] = []
   try {
-    await simulation.start()
     // The workload addresses peers by name, so nodes that start from seeds must discover them first.
     if (seeds !== undefined) await simulation.run(2000)
     await runWorkload({ ...scenario, network }, simulation, workload)

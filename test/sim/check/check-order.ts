@@ -7,7 +7,7 @@
  * Requests are not checked, because retries do not preserve order.
  */
 
-import { groupBy } from '../../base/group-by.ts'
+import { groupBy } from '../../../src/base/group-by.ts'
 import type { Asked, Handled, History } from './history.ts'
 
 interface Delivery {

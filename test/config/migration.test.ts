@@ -3,7 +3,7 @@
 import { readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'ava'
-import { migrate } from '../../src/compat/migration.ts'
+import { migrate } from '../../src/config/migration.ts'
 import { loadPeers } from '../../src/index.ts'
 import { makeFolder, zmqnet } from '../cli/processes.ts'
 import { freePorts, startClient, startNode } from '../support/mesh.ts'
@@ -60,11 +60,7 @@ test('zmqnet keys migrate creates a secure mesh, keeps client permissions, and o
   }
   for (const [name, expected] of Object.entries(rights)) {
     const client = await startClient(t, 'bravo', { peers, invite: made(`clients/${name}.invite`) })
-    const results = await Promise.allSettled([
-      client.request('jobs.run'),
-      client.status(),
-      client.message('hi'),
-    ])
+    const results = await Promise.allSettled([client.call('jobs.run'), client.status(), client.message('hi')])
     t.deepEqual(
       results.map((one) => (one.status === 'fulfilled' ? 'ok' : one.reason.code)),
       expected,

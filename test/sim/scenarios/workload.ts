@@ -3,13 +3,13 @@
  * operations, handler runs and outcomes are recorded for the checkers. Each body carries its operation's id.
  */
 
-import type { Random } from '../../base/random.ts'
-import { ZmqnetError } from '../../errors.ts'
-import type { BodyValue, BroadcastResult, HandlerContext } from '../../node/api/messages.ts'
-import type { Node } from '../../node/api/node.ts'
+import type { Random } from '../../../src/base/random.ts'
+import type { ZmqnetError } from '../../../src/errors.ts'
+import type { BodyValue, BroadcastResult, HandlerContext } from '../../../src/node/api/messages.ts'
+import type { Node } from '../../../src/node/api/node.ts'
+import { randomFor } from '../../../src/sim/seeds.ts'
+import type { Simulation } from '../../../src/sim/simulate.ts'
 import type { Asked, History, HistoryEntry, OperationKind, Settlement } from '../check/history.ts'
-import { randomFor } from '../seeds.ts'
-import type { Simulation } from '../simulate.ts'
 
 /** The verb that the workload handles and calls. */
 const VERB = 'work'
@@ -288,7 +288,7 @@ function tallyOf({ ok, expected, acked, missing }: BroadcastResult): Settlement 
 }
 
 function settlementOfError(error: unknown): Settlement {
-  if (!(error instanceof ZmqnetError)) {
+  if ((error as Error)?.name !== 'ZmqnetError') {
     return {
       kind: 'error',
       code: 'UNKNOWN_ERROR',
@@ -297,6 +297,6 @@ function settlementOfError(error: unknown): Settlement {
       text: String(error),
     }
   }
-  const { code, outcome, safeToRetry, message } = error
+  const { code, outcome, safeToRetry, message } = error as ZmqnetError
   return { kind: 'error', code, outcome, safeToRetry, text: message }
 }
