@@ -1,6 +1,7 @@
 /** The body of a text/event-stream, from the server behind an HTTP worker. */
 
 import assert from 'node:assert'
+import { EncodingError } from '../../dist/src/base/decoding.js'
 import { EventParser } from '../../dist/src/integrations/http/workers/url/event-parser.js'
 import { cutIntoChunks } from '../input.js'
 
@@ -21,7 +22,12 @@ export function seeds() {
 }
 
 export function fuzz(bytes) {
-  const result = read([bytes], MAX_CHARACTERS)
+  let result
+  try {
+    result = read([bytes], MAX_CHARACTERS)
+  } catch (error) {
+    return assert(error instanceof EncodingError, error)
+  }
   assert.deepStrictEqual(read(cutIntoChunks(bytes), MAX_CHARACTERS), result)
   const { events } = result
   for (const { name, data = '' } of events) assert(Math.max(name.length, data.length) <= MAX_CHARACTERS)

@@ -1,6 +1,6 @@
 /**
- * Helpers for user-facing text: file encodings, shell quoting, and escaping of control characters that must
- * not reach a terminal.
+ * Helpers for user-facing text: shell quoting, and escaping of control characters that must not reach a
+ * terminal.
  */
 
 /** Control characters, line separators, and bidirectional text controls. */
@@ -44,29 +44,6 @@ export function printableLines(text: string): string {
 export function printableStack(error: Error): string {
   const message = String(error.message)
   return printableLines(String(error.stack ?? error).replace(message, () => printable(message)))
-}
-
-/** Decodes UTF-8, or UTF-16 with a byte order mark, as Windows PowerShell writes it. Drops the mark. */
-export function decodeText(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOf(bytes)).decode(bytes)
-}
-
-export function encodingOf(bytes: Uint8Array): string {
-  const mark = (bytes[0] ?? 0) * 256 + (bytes[1] ?? 0)
-  return mark === 0xfffe ? 'utf-16le' : mark === 0xfeff ? 'utf-16be' : 'utf-8'
-}
-
-/**
- * Like `decodeText`, but also detects UTF-16 without a byte order mark. A settings file begins with ASCII, so
- * a zero byte indicates UTF-16.
- */
-export function decodeSettings(bytes: Uint8Array): string {
-  return new TextDecoder(encodingOfSettings(bytes)).decode(bytes)
-}
-
-export function encodingOfSettings(bytes: Uint8Array): string {
-  if (bytes[0] !== 0 && bytes[1] !== 0) return encodingOf(bytes)
-  return bytes[0] === 0 ? 'utf-16be' : 'utf-16le'
 }
 
 /** Removes the quotes and spaces that cmd.exe and the env files of Docker leave around a value. */

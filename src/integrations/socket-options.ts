@@ -6,7 +6,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
-import { decodeText } from '../base/text.ts'
+import { decodeText } from '../base/decoding.ts'
 
 const PEM_START = '-----BEGIN'
 
@@ -60,7 +60,8 @@ export function readPem(given: unknown, path: string, report: Report): Buffer | 
   try {
     const isPath = typeof given === 'string' && !given.includes(PEM_START)
     const text = decodeText(isPath ? readFileSync(given) : Buffer.from(given as Uint8Array))
-    if (text.includes(PEM_START)) return Buffer.from(text)
+    if (typeof text !== 'string') cause = `: it ${text.message}, as PEM`
+    else if (text.includes(PEM_START)) return Buffer.from(text)
   } catch (error) {
     const { syscall, code } = error as NodeJS.ErrnoException
     if (syscall !== undefined) cause = ` (${code})`

@@ -3,14 +3,20 @@
  */
 
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
-import { decodeSettings } from '../base/text.ts'
+import { decodeText } from '../base/decoding.ts'
 
 /** An authority with 10,000 invitations of the largest size takes about half of this. */
 const MAX_MIB = 128
 const CHUNK_BYTES = 64 * 1024
 
-/** Throws node:fs errors, or an error without a code if the file is too large. */
+/** Throws node:fs errors, or an error without a code if the file is too large or is not text. */
 export function readSettingsFile(path: string): string {
+  const text = decodeText(readBytes(path))
+  if (typeof text !== 'string') throw new Error(`it ${text.message}`)
+  return text
+}
+
+function readBytes(path: string): Buffer {
   const descriptor = openSync(path, 'r')
   try {
     const { size } = fstatSync(descriptor)
@@ -19,7 +25,7 @@ export function readSettingsFile(path: string): string {
     for (let bytes = 0; Math.max(size, bytes) <= MAX_MIB * 2 ** 20; ) {
       const chunk = Buffer.allocUnsafe(CHUNK_BYTES)
       const length = readSync(descriptor, chunk)
-      if (length === 0) return decodeSettings(Buffer.concat(chunks))
+      if (length === 0) return Buffer.concat(chunks)
       chunks.push(chunk.subarray(0, length))
       bytes += length
     }

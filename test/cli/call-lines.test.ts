@@ -43,14 +43,22 @@ test('linesOf yields the same lines for UTF-8 and UTF-16 input, at any chunk bou
     async (all, encoding, at) => {
       const bytes = Buffer.from(`\ufeff${all.map((line) => `${line}\r\n`).join('')}`, encoding)
       const got = []
-      for await (const line of linesOf([bytes.subarray(0, at + 2), bytes.subarray(at + 2)])) got.push(line)
+      for await (const line of linesOf([bytes.subarray(0, at), bytes.subarray(at)])) got.push(line)
       t.deepEqual(got, all)
     },
   )
   await fc.assert(property, { seed: 1 })
 })
 
-test('call --lines warns of a line that was not UTF-8', async (t) => {
-  const { err } = await runFake(['call', 'x', '--lines'], { library, input: 'a\ncaf\ufffd' })
-  t.regex(err, /^Warning: line 2: .*not UTF-8/)
+test('linesOf yields the lines before one that is not text, and then names that line', async (t) => {
+  for (const [bytes, message] of [
+    [Buffer.from('a\ncafé\nb\n', 'latin1'), /^Line 2 of the input is not UTF-8 text; convert it/],
+    [Buffer.from('a\né').subarray(0, -1), /^Line 2 of the input is not UTF-8/],
+    [Buffer.from('\ufeffa\n\udc00\n', 'utf16le'), /^Line 2 of the input is not UTF-16LE/],
+    [Buffer.from('a\nb\0\n\0'), /^Line 2 .* UTF-16 without a byte order mark/],
+  ]) {
+    const lines = linesOf([bytes])
+    t.is((await lines.next()).value, 'a')
+    await t.throwsAsync(lines.next(), { message })
+  }
 })

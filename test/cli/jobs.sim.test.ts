@@ -177,9 +177,8 @@ test('jobs add shows the due time on a terminal, and still succeeds if the looku
 test('jobs add warns of a likely wrong body: not UTF-8, unread stdin or a stray duration', async (t) => {
   const input = Buffer.from('{"to":"Jörg"}', 'latin1')
   for (const [line, settings, body, warning] of [
-    ['-', { input }, input, /not UTF-8 \(perhaps Windows-1252\)/],
+    ['-', { input }, input, /stays bytes, because it is not UTF-8/],
     ['- --raw', { input }, input, /^$/],
-    ['-', { input: input.subarray(1) }, input.subarray(1), /^$/],
     ['--id a', { input, isInputFile: true }, undefined, /give - as BODY/],
     ['1', { isInputFile: true }, 1, /^$/],
     ['--delay 1h 30m', {}, '30m', /30m is the body/],
@@ -223,8 +222,8 @@ test('jobs list shows "unknown" instead of 0 for a count that a 0.6 node does no
   t.regex((await runFake(['jobs', 'list'], { library })).out, /unknown +none/)
 })
 
-test('readBody warns of input that is not UTF-8, and still parses it as JSON', async (t) => {
+test('readBody warns of input that is not UTF-8, and returns its bytes', async (t) => {
   const io = createFakeIo([], { input: Buffer.from('{"to":"Jörg"}\r\n', 'latin1') })
-  t.deepEqual(await readBody(io, '-'), { to: 'J\ufffdrg' })
+  t.deepEqual(await readBody(io, '-'), Buffer.from('{"to":"Jörg"}\r\n', 'latin1'))
   t.regex(io.err(), /not UTF-8/)
 })

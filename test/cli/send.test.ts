@@ -142,9 +142,11 @@ test('send warns if the node has not reached its mesh, and exits with 4 only wit
   t.like(jsonOf(strict.out), { ok: false, missing: [], problem })
 })
 
-test('send warns of a text that is not UTF-8', async (t) => {
+test('send refuses input that is not UTF-8, and warns of such an argument', async (t) => {
   const errOf = async (word, input?) => (await send([word], messageResult(), { input })).err
-  t.regex(await errOf('-', Buffer.from('Café', 'latin1')), /^Warning: the input is not UTF-8/)
+  const refused = await send(['-'], messageResult(), { input: Buffer.from('Café', 'latin1') })
+  t.is(refused.exitCode, 2)
+  t.regex(refused.err, /The input is not UTF-8 text; convert it/)
   t.regex(await errOf('Caf\ufffd'), /^Warning: the text is not UTF-8/)
   t.is(await errOf('-', Buffer.from('\ufeffCafé', 'utf16le')), '')
   t.is(await errOf('-', 'Café \ufffd'), '')

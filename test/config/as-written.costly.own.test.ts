@@ -20,15 +20,34 @@ async function newWarnings() {
   return warnings.splice(0)
 }
 
-/** The text in each encoding, with and without a byte order mark. */
+/** The text in UTF-8, and in each encoding that a byte order mark declares. */
 function* filesOf(text: string) {
-  for (const each of [text, `\ufeff${text}`]) {
-    for (const bytes of [each, Buffer.from(each, 'utf16le'), Buffer.from(each, 'utf16le').swap16()]) {
-      writeFileSync(join(folder, 'file'), bytes)
-      yield join(folder, 'file')
-    }
+  const marked = `\ufeff${text}`
+  for (const bytes of [
+    text,
+    marked,
+    Buffer.from(marked, 'utf16le'),
+    Buffer.from(marked, 'utf16le').swap16(),
+  ]) {
+    writeFileSync(join(folder, 'file'), bytes)
+    yield join(folder, 'file')
   }
 }
+
+test.serial(
+  'a peers file or invitation in Windows-1252 or unmarked UTF-16 is refused with the cause',
+  (t) => {
+    const path = join(folder, 'file')
+    for (const [bytes, message] of [
+      [Buffer.from('// Büro\n{}', 'latin1'), /it is not UTF-8 text; convert it to UTF-8/],
+      [Buffer.from('{}', 'utf16le'), /UTF-16 without a byte order mark has; convert it to UTF-8/],
+    ]) {
+      writeFileSync(path, bytes)
+      for (const env of [{ PEERS_PATH: path }, { ZMQNET_INVITE: path }])
+        t.throws(() => loadPeers(undefined, env), { code: 'CONFIG', message })
+    }
+  },
+)
 
 test.serial(
   'loadPeers accepts UTF-16, byte order marks, comments, trailing commas and mixed-case names',

@@ -290,14 +290,15 @@ test('store.import accepts an export in UTF-16, even when it arrives byte by byt
   await store.put('größe', '😀')
   let text = ''
   for await (const line of store.export()) text += line.replace('\n', '\r\n')
-  for (const mark of ['\ufeff', '']) {
-    const little = Buffer.from(mark + text, 'utf16le')
-    for (const bytes of [little, Buffer.from(little).swap16(), Buffer.from(mark + text)]) {
-      await store.delete('größe')
-      await store.import([...bytes].map((byte) => Buffer.of(byte)))
-      t.is((await store.get('größe')).value, '😀')
-    }
+  const little = Buffer.from(`\ufeff${text}`, 'utf16le')
+  for (const bytes of [little, Buffer.from(little).swap16(), Buffer.from(`\ufeff${text}`)]) {
+    await store.delete('größe')
+    await store.import([...bytes].map((byte) => Buffer.of(byte)))
+    t.is((await store.get('größe')).value, '😀')
   }
+  await store.delete('größe')
+  await t.throwsAsync(store.import(little.subarray(2)), { message: /line 1: .*without a byte order mark/ })
+  await t.throwsAsync(store.import(Buffer.from(text, 'latin1')), { message: /line 2: it is not UTF-8/ })
 })
 
 /** Its child ignores SIGTERM. It shares the output, so `ended` resolves only when it is gone, too. */

@@ -5,12 +5,13 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import type { Duplex, Readable } from 'node:stream'
+import { LineSplitter } from '../../base/line-splitter.ts'
 import { CHANNEL_DESCRIPTOR, CHANNEL_VARIABLE } from './channel.ts'
 
 /** The last lines of a process's log that are kept, to explain its death. */
 const LINES_KEPT = 3
 /** A longer line is logged in parts. The largest text fits, even if JSON has escaped most of it. */
-const MAX_LINE_LENGTH = 256 * 1024 * 1024
+const MAX_LINE_BYTES = 256 * 1024 * 1024
 /** How long the output of an ended process is awaited. A child of it may keep the pipes open for ever. */
 const LAST_OUTPUT_MS = 100
 /** Flags of Node.js that take a port, restart the process, or run something else than the program. */
@@ -143,22 +144,18 @@ export function inheritedFlags(flags: readonly string[]): readonly string[] {
 }
 
 /**
- * Unlike node:readline, limits the length of a line, and leaves a lone carriage return in it. Returns a
- * function that passes on an unfinished line.
+ * Returns a function that passes on an unfinished line. The lines are only logged, so bytes that are not
+ * UTF-8 become U+FFFD, and stop nothing.
  */
 function readLines(stream: Readable | null | undefined, onLine: (line: string) => void): () => void {
-  let rest = ''
+  const lines = new LineSplitter(Number.POSITIVE_INFINITY)
   const flush = (): void => {
-    if (rest !== '') onLine(rest)
-    rest = ''
+    if (lines.sizeBytes > 0) onLine(lines.flush())
   }
   stream?.setEncoding('utf8').on('error', flush).on('end', flush)
   stream?.on('data', (text: string) => {
-    const lines = text.split('\n')
-    lines[0] = rest + lines[0]
-    rest = lines.pop() as string
-    for (const line of lines) onLine(line.endsWith('\r') ? line.slice(0, -1) : line)
-    if (rest.length > MAX_LINE_LENGTH) flush()
+    for (const line of lines.push(text)) onLine(line)
+    if (lines.sizeBytes > MAX_LINE_BYTES) flush()
   })
   return flush
 }

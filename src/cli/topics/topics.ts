@@ -5,6 +5,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { styleText } from 'node:util'
+import { decodeText } from '../../base/decoding.ts'
 import { readJson } from '../../base/json.ts'
 import { isBytes } from '../../base/realm.ts'
 import { printable } from '../../base/text.ts'
@@ -154,7 +155,14 @@ function decoded(
   value: BodyValue,
 ): BodyValue {
   if (!isBytes(value) || (values.as === undefined && (values.json || values.raw))) return value
-  const text = new TextDecoder().decode(value)
+  const text = decodeText(value, 'utf-8')
+  if (typeof text !== 'string') {
+    if (values.as !== undefined)
+      io.stderr.write(
+        `Warning: a value on ${printable(topic)} is shown as bytes, because it ${text.message}\n`,
+      )
+    return value
+  }
   // Small binary numbers are valid UTF-8 too, but contain control characters.
   if (values.as === undefined) return isUtf8(value) && !/[^\P{Cc}\t\r\n]/u.test(text) ? text : value
   if (values.as === 'text') return text

@@ -4,8 +4,9 @@
  */
 
 import { crc32 } from 'node:zlib'
+import { EncodingError } from '../../../base/decoding.ts'
+import { LineSplitter, LongLineError } from '../../../base/line-splitter.ts'
 import { isBytes } from '../../../base/realm.ts'
-import { encodingOfSettings } from '../../../base/text.ts'
 import type { ZmqnetError } from '../../../errors.ts'
 import { cannot, unmet } from '../../../node/facades/checks.ts'
 import { decodeBody, encodeBody } from '../../../node/facades/wire.ts'
@@ -22,7 +23,7 @@ import {
 
 const FORMAT = 1
 /** A value may grow sixfold when it is encoded as JSON. */
-const MAX_LINE_LENGTH = 8 * MAX_VALUE_BYTES
+const MAX_LINE_BYTES = 8 * MAX_VALUE_BYTES
 /** Leaves headroom for the tokens issued after an import. */
 const MAX_TOKEN = 2 ** 52
 
@@ -81,7 +82,7 @@ export async function* readExport(source: Source): AsyncGenerator<Mark | Line> {
   let section: 'head' | 'keys' | 'nothing' = 'head'
   for await (const rawLine of linesOf(source)) {
     number += 1
-    // trim() also removes a byte order mark and a Windows carriage return.
+    // trim() also removes the byte order mark of a source that is a string.
     const line = rawLine.trim()
     if (line === '') continue
     const action = `import line ${number}`
@@ -159,35 +160,19 @@ function changeOf(action: string, fields: Fields): Change {
   throw cannot(action, 'its "msgpack" is not valid MessagePack')
 }
 
-/** Decodes byte chunks as UTF-8 or UTF-16, depending on the first two bytes. */
-async function* textsOf(source: Source): AsyncGenerator<string> {
-  const isText = typeof source === 'string' || isBytes(source)
-  let decoder: InstanceType<typeof TextDecoder> | undefined
-  let start: Uint8Array = Buffer.alloc(0)
-  for await (const chunk of isText ? [source as string | Uint8Array] : source) {
-    if (typeof chunk !== 'string' && !isBytes(chunk))
-      throw unmet('each part of the source', 'a string or bytes', chunk, 'import')
-    if (typeof chunk === 'string') yield chunk
-    else if (decoder !== undefined) yield decoder.decode(chunk, { stream: true })
-    else {
-      start = Buffer.concat([start, chunk])
-      if (start.length < 2) continue
-      decoder = new TextDecoder(encodingOfSettings(start))
-      yield decoder.decode(start, { stream: true })
-    }
-  }
-  yield decoder?.decode() ?? Buffer.from(start).toString()
-}
-
 async function* linesOf(source: Source): AsyncGenerator<string> {
-  let rest = ''
-  for await (const text of textsOf(source)) {
-    const lines = text.split('\n')
-    lines[0] = rest + lines[0]
-    rest = lines.pop() ?? ''
-    yield* lines
-    if (rest.length > MAX_LINE_LENGTH)
-      throw cannot('import', `a line has more than ${MAX_LINE_LENGTH} characters; keep the line ends`)
+  const isWhole = typeof source === 'string' || isBytes(source)
+  const lines = new LineSplitter(MAX_LINE_BYTES)
+  try {
+    for await (const chunk of isWhole ? [source as string | Uint8Array] : source) {
+      if (typeof chunk !== 'string' && !isBytes(chunk))
+        throw unmet('each part of the source', 'a string or bytes', chunk, 'import')
+      yield* lines.push(chunk)
+    }
+    yield lines.flush()
+  } catch (error) {
+    const action = `import line ${lines.lineNumber}`
+    if (error instanceof LongLineError) throw cannot(action, `it ${error.message}; keep the line ends`)
+    throw error instanceof EncodingError ? cannot(action, `it ${error.message}`) : error
   }
-  yield rest
 }

@@ -4,6 +4,7 @@
  */
 
 import type { Writable } from 'node:stream'
+import { decodeText } from '../../../base/decoding.ts'
 import { isBytes } from '../../../base/realm.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
 import {
@@ -26,7 +27,6 @@ const MAX_REPLY_BYTES = 64 * 1024 * 1024
 const HIGHEST_MAX_REPLY_BYTES = 256 * 1024 * 1024
 /** Limit for a body sent in a header alongside an upload. Web servers accept about 8 KiB of headers. */
 const MAX_SIDE_BODY_BYTES = 4096
-const UTF8 = new TextDecoder()
 
 /** Options shared by `handleUrl` and `handleCommand`. */
 export interface WorkerOptions {
@@ -87,15 +87,16 @@ export function failure(message: string, fields: object = {}): Error {
  * such as the hash 12e45678. Throws for JSON that exceeds the body limits, naming `who` in the message.
  */
 export function guessValue(source: string | Uint8Array, who: string, bigints: Bigints): BodyValue {
-  const parsed = parseJson(source, bigints)
-  const text = (): string => (typeof source === 'string' ? source : UTF8.decode(source))
+  const text = typeof source === 'string' ? source : decodeText(source)
+  if (typeof text !== 'string') return undefined
+  const parsed = parseJson(text, bigints)
   if (!parsed.ok) {
-    if (parsed.kind === 'limit' && isOneContainer(text())) throw jsonLimitError(who, parsed.fault)
+    if (parsed.kind === 'limit' && isOneContainer(text)) throw jsonLimitError(who, parsed.fault)
     return undefined
   }
   const { value } = parsed
   if (typeof value !== 'number') return value
-  const isLost = !Number.isFinite(value) || (value === 0 && /^[^e]*[1-9]/i.test(text()))
+  const isLost = !Number.isFinite(value) || (value === 0 && /^[^e]*[1-9]/i.test(text))
   return isLost ? undefined : value
 }
 

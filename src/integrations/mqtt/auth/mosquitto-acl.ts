@@ -49,7 +49,6 @@ function ruleError(word: string, access: string, filter: string): string | undef
   if (word !== 'topic' && word !== 'pattern')
     return 'expected "user NAME", "topic [ACCESS] FILTER" or "pattern [ACCESS] FILTER", with spaces between'
   if (!ACCESSES.includes(access)) return `expected one of ${ACCESSES.join(', ')} before the filter`
-  if (filter.includes('\ufffd')) return 'it is not UTF-8; save the file as UTF-8'
   if (filter.includes('\t')) return 'it has a tab; write spaces between the words'
   const error = validateFilter(filter.replace(/^\$/, '_'))
   return error && `no filter: ${error}`

@@ -4,10 +4,10 @@
 
 import { readFileSync, statSync } from 'node:fs'
 import { configError, describeErrors, type ValidationError } from '../../../base/config-error.ts'
+import { decodeText } from '../../../base/decoding.ts'
 import { readJson } from '../../../base/json.ts'
 import { isFields } from '../../../base/shapes.ts'
 import { misspelt } from '../../../base/spelling.ts'
-import { decodeSettings } from '../../../base/text.ts'
 import type { MqttUsers } from '../api.ts'
 import { validateFilter } from '../filters.ts'
 import { isMosquittoHash, parseHash } from './passwords.ts'
@@ -39,7 +39,9 @@ export function readSettingsText(path: string, title: string, remedy = ''): stri
     const stats = statSync(path)
     if (!stats.isFile()) throw new Error('it is not a file')
     if (stats.size > MAX_FILE_BYTES) throw new Error(`it has more than ${MAX_FILE_BYTES} bytes`)
-    return decodeSettings(readFileSync(path))
+    const text = decodeText(readFileSync(path))
+    if (typeof text !== 'string') throw new Error(`it ${text.message}`)
+    return text
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     const why = code === 'ENOENT' ? `it does not exist${remedy}` : message

@@ -72,7 +72,6 @@ export async function importMqttUsers(path: string, { passwords, acl }: Mosquitt
 
 function skipReason({ name, hash }: Account, present: ReadonlyMap<string, string>): string | undefined {
   if (validateUser({ name }, '').length > 0) return 'its name is too long, or has control characters'
-  if (name.includes('\ufffd')) return 'its name is not UTF-8; save the file as UTF-8'
   if (!hash.startsWith('$')) return 'its password is not hashed; run mosquitto_passwd -U on the file'
   if (!isMosquittoHash(hash)) return 'its hash is not a complete $6$ or $7$ hash; add it with add-user'
   if ((present.get(name) ?? hash) !== hash)

@@ -224,13 +224,16 @@ test("the option as: 'json' or 'text' decodes Buffer values, and leaves other va
     const subscription = await sim.settle(
       party.subscribe('live', (value) => seen.push(value), { as: 'json' }),
     )
-    for (const value of [Buffer.from('ON'), Buffer.from('7'), '8', Buffer.alloc(0)])
+    const latin1 = Buffer.from('"é"', 'latin1')
+    for (const value of [Buffer.from('ON'), Buffer.from('\ufeff7'), '8', latin1, Buffer.alloc(0)])
       await sim.settle(sim.node('a').publish('live', value))
     await sim.run(200)
     subscription.close()
     t.deepEqual(seen, [7, '8', undefined])
   }
   t.is(sim.trace.filter((line) => /log (warn|error): .*not JSON; use as: "text"/.test(line)).length, 2)
+  await write('a', 'latin1', Buffer.from('é', 'latin1'))
+  await t.throwsAsync(read('b', 'latin1', { as: 'text' }), { message: /is not UTF-8 text.*omit "as"/ })
 })
 
 test('publish(), retained(), subscribe(), keepFor() and will() reject invalid arguments for retained values', async (t) => {

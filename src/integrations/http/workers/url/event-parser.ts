@@ -6,6 +6,8 @@
  * and `retry`, because a stream is never resumed.
  */
 
+import { ChunkDecoder } from '../../../../base/decoding.ts'
+
 export interface ServerEvent {
   /** The event name, or "message" if the server sent none. */
   readonly name: string
@@ -17,15 +19,15 @@ const LINE_END = /\r\n|\r|\n/
 
 export class EventParser {
   readonly #maxCharacters: number
-  /** TextDecoder strips a leading byte order mark, as the standard requires. */
-  readonly #decoder = new TextDecoder()
+  readonly #decoder: ChunkDecoder
   #line = ''
   #endedInReturn = false
   #name = ''
   #data: string | undefined
   #isTooLarge = false
 
-  constructor(maxCharacters: number) {
+  constructor(maxCharacters: number, charset = 'utf-8') {
+    this.#decoder = new ChunkDecoder(charset)
     this.#maxCharacters = maxCharacters
   }
 
@@ -39,9 +41,9 @@ export class EventParser {
     return this.#data !== undefined || this.#name !== '' || (this.#line !== '' && this.#line[0] !== ':')
   }
 
-  /** Parses a chunk and returns the events that it completes. */
+  /** Parses a chunk and returns the events that it completes. Throws EncodingError. */
   push(bytes: Uint8Array): ServerEvent[] {
-    const text = this.#decoder.decode(bytes, { stream: true })
+    const text = this.#decoder.decode(bytes)
     if (text === '' || this.#isTooLarge) return []
     // A CRLF may be split across two chunks.
     const parts = (this.#endedInReturn && text[0] === '\n' ? text.slice(1) : text).split(LINE_END)

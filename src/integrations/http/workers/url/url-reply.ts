@@ -2,20 +2,20 @@
  * Converts the response of the web server behind `handleUrl` into a reply, stream items or an error.
  */
 
-import { isUtf8 } from 'node:buffer'
+import { decodeText, EncodingError } from '../../../../base/decoding.ts'
 import type { BodyValue } from '../../../../node/api/messages.ts'
 import { interrupted } from '../../../../node/facades/calls.ts'
 import { type Bigints, parseJson } from '../../json.ts'
 import { itemsOfLines } from '../lines.ts'
 import { collect, failure, guessValue, jsonLimitError } from '../worker.ts'
 import { canDecode, decoded, encodingsOf } from './content-encoding.ts'
-import { EventParser } from './event-parser.ts'
+import { EventParser, type ServerEvent } from './event-parser.ts'
 import type { UpstreamResponse } from './url-request.ts'
 
 /** Maximum number of bytes read from the body of an error response. */
 const MAX_ERROR_BYTES = 4096
 const JSON_TYPE = /^application\/([\w.-]+\+)?json$/
-const LATIN_1 = /;\s*charset="?(iso-8859-1|latin-?1)\b/i
+const CHARSET = /;\s*charset="?([^\s";,]+)/i
 
 export interface ReplyOptions {
   /** The URL as shown in error messages. */
@@ -36,6 +36,7 @@ export async function replyOf(answer: UpstreamResponse, reading: ReplyOptions): 
   const { server, isStream, maxReplyBytes, bigints } = reading
   const { statusCode: status = 0, headers } = answer.response
   const type = headers['content-type']?.split(';')[0]?.trim().toLowerCase() ?? ''
+  const charset = declaredCharset(answer)
   const isJson = JSON_TYPE.test(type)
   const isEvents = type === 'text/event-stream'
   const isParsed = isJson || isEvents || (isStream && reading.wantsLines) || !isSuccess(answer)
@@ -48,7 +49,8 @@ export async function replyOf(answer: UpstreamResponse, reading: ReplyOptions): 
   )
   reading.keepAlive()
   if (!isSuccess(answer)) {
-    const error = serverError(`${server} answered ${status}`, await readErrorBody(chunks), bigints, status)
+    const text = await readErrorBody(chunks, charset)
+    const error = serverError(`${server} answered ${status}`, text, bigints, status)
     throw status === 503 ? interrupted(error) : error
   }
   // Without a length or chunked encoding, a killed server looks like one that finished.
@@ -61,21 +63,37 @@ export async function replyOf(answer: UpstreamResponse, reading: ReplyOptions): 
   const whole = hasClearEnd || status === 204 ? chunks : unlessReset(chunks, answer, server)
   // Some servers label NDJSON as JSON. Only JSON with a Content-Length counts as one multi-line value.
   if (isStream && reading.wantsLines && status !== 204 && !(isJson && 'content-length' in headers))
-    return itemsOfLines(whole, { who: server, maxReplyBytes, bigints, hasClearEnd })
+    return itemsOfLines(whole, { who: server, maxReplyBytes, bigints, hasClearEnd, charset })
   if (isStream && !isJson && hasClearEnd && status !== 204) return chunks
   const bytes = await collect(isJson ? chunks : whole, maxReplyBytes, server)
   if (status === 204) return undefined
   if (!isJson) return bytes
   if (bytes.length === 0 && hasClearEnd) return undefined
-  const isLatin1 = LATIN_1.test(headers['content-type'] ?? '') && !isUtf8(bytes)
-  const parsed = parseJson(isLatin1 ? bytes.toString('latin1') : bytes, bigints)
+  const parsed = parseReply(bytes, charset, reading)
   if (parsed.ok) return parsed.value
-  if (parsed.kind === 'limit') throw jsonLimitError(server, parsed.fault)
-  const what = `${server} answered with the type ${type}, but its ${bytes.length} bytes are not JSON`
-  if (bytes.includes('NaN') || bytes.includes('Infinity'))
-    throw failure(`${what}, which has no NaN or Infinity; send null for them`)
-  if (hasClearEnd) throw failure(what)
+  const what = `${server} answered with the type ${type}, but ${parsed.problem}`
+  if (hasClearEnd || parsed.isWhole) throw failure(what)
   throw interrupted(failure(`${what}; it may have died, which only a Content-Length or chunks would show`))
+}
+
+/** `isWhole` is true if a cut cannot explain the problem. Throws for JSON that exceeds the body limits. */
+function parseReply(
+  bytes: Buffer,
+  charset: string | undefined,
+  { server, bigints }: ReplyOptions,
+): { ok: true; value: BodyValue } | { ok: false; problem: string; isWhole: boolean } {
+  const text = decodeText(bytes, charset)
+  if (typeof text !== 'string') return { ok: false, problem: `its reply ${text.message}`, isWhole: false }
+  const parsed = parseJson(text, bigints)
+  if (parsed.ok) return parsed
+  if (parsed.kind === 'limit') throw jsonLimitError(server, parsed.fault)
+  const problem = `its ${bytes.length} bytes are not JSON`
+  if (!/NaN|Infinity/.test(text)) return { ok: false, problem, isWhole: false }
+  return { ok: false, problem: `${problem}, which has no NaN or Infinity; send null for them`, isWhole: true }
+}
+
+function declaredCharset({ response }: UpstreamResponse): string | undefined {
+  return CHARSET.exec(response.headers['content-type'] ?? '')?.[1]
 }
 
 function isSuccess({ response: { statusCode = 0 } }: UpstreamResponse): boolean {
@@ -133,9 +151,9 @@ async function* itemsOf(
   { server, maxReplyBytes, bigints }: ReplyOptions,
   hasClearEnd: boolean,
 ): AsyncGenerator<BodyValue> {
-  const parser = new EventParser(maxReplyBytes)
+  const parser = new EventParser(maxReplyBytes, declaredCharset(answer))
   for await (const chunk of chunks) {
-    for (const { name, data } of parser.push(chunk)) {
+    for (const { name, data } of parseEvents(parser, chunk, server)) {
       if (name === 'end') return await checkAccepted(answer, server)
       if (name === 'error') throw serverError(`${server} reported an error`, data ?? '', bigints)
       if (data === undefined) continue
@@ -150,8 +168,16 @@ async function* itemsOf(
   if (!hasClearEnd) throw failure(`${server} closed its stream without "event: end", so items may be missing`)
 }
 
+function parseEvents(parser: EventParser, chunk: Buffer, server: string): ServerEvent[] {
+  try {
+    return parser.push(chunk)
+  } catch (error) {
+    throw error instanceof EncodingError ? failure(`The stream of ${server} ${error.message}`) : error
+  }
+}
+
 /** Reads the start of an error response. Read errors are ignored, because the status is enough. */
-async function readErrorBody(chunks: AsyncIterable<Buffer>): Promise<string> {
+async function readErrorBody(chunks: AsyncIterable<Buffer>, charset: string | undefined): Promise<string> {
   let start = Buffer.alloc(0)
   try {
     for await (const chunk of chunks) {
@@ -159,7 +185,9 @@ async function readErrorBody(chunks: AsyncIterable<Buffer>): Promise<string> {
       if (start.length === MAX_ERROR_BYTES) break
     }
   } catch {}
-  return start.toString().trim()
+  const text = decodeText(start, charset)
+  // The start may end within a character, and a damaged explanation is better than none.
+  return (typeof text === 'string' ? text : start.toString()).trim()
 }
 
 /** Builds an error from a server's error body. JSON may have `message` and `code`, also under `error`. */

@@ -276,6 +276,25 @@ test('a response is decompressed up to maxReply, and may be empty or in Latin-1'
     t.regex((await errorOf(t, call(name))).message, expected)
 })
 
+test('JSON, lines, events and errors are decoded in the declared charset, and fail in another', async (t) => {
+  const listener: RequestListener = async (request, response) => {
+    const [type, body, status = 200] = JSON.parse(await text(request))
+    response.writeHead(status, { 'content-type': type }).end(Buffer.from(body, 'latin1'))
+  }
+  const { call, stream } = await scene(t, listener, { lines: true })
+  const charset = '; charset="windows-1252"'
+  t.is(await call([`application/json${charset}`, '"\x80é"']), '€é')
+  t.deepEqual(await drain(stream([`text/plain${charset}`, 'é\n'])), { items: ['é'] })
+  t.deepEqual(await drain(stream([`text/event-stream${charset}`, 'data: é\n\n'])), { items: ['é'] })
+  t.regex((await errorOf(t, call([`text/plain${charset}`, 'é', 500]))).message, /500: é/)
+  t.regex((await errorOf(t, call(['application/json', '"é"']))).message, /is not UTF-8 text/)
+  t.regex((await errorOf(t, call(['application/json; charset=x', '1']))).message, /unknown charset "x"/)
+  for (const type of ['text/plain', 'text/event-stream'])
+    await t.throwsAsync(stream([type, 'data: é\n\n'])[Symbol.asyncIterator]().next(), {
+      message: /not UTF-8/,
+    })
+})
+
 test('a response with an unsupported Content-Encoding is returned as bytes, but fails if it is JSON', async (t) => {
   const { call } = await scene(t, async (request, response) => {
     const type = JSON.parse(await text(request))
