@@ -10,11 +10,9 @@ export const GUIDES = [
 ]
 
 /** The pages for users, without the API reference, which has signatures and no code. */
-export const PAGES = [
-  ...GUIDES,
-  ...pathsUnder('docs/reference', '.md'),
-  ...pathsUnder('docs/upgrading', '.md'),
-].filter((page) => page !== 'docs/reference/api.md')
+export const PAGES = [...GUIDES, ...pathsUnder('docs/reference', '.md')].filter(
+  (page) => page !== 'docs/reference/api.md',
+)
 
 /** The entries of the package, as they were compiled together with the tests. */
 export const ENTRIES: Record<string, URL> = Object.fromEntries(

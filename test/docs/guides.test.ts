@@ -16,10 +16,7 @@ test('no guide has a table of options', (t) => {
 })
 
 test('docs/README.md links to each page', (t) => {
-  // The notes of older releases are one link further.
-  const links =
-    textOf('docs/README.md').replaceAll('](', '](docs/') +
-    textOf('docs/reference/upgrading.md').replaceAll('](../upgrading', '](docs/upgrading')
+  const links = textOf('docs/README.md').replaceAll('](', '](docs/')
   t.deepEqual(
     PAGES.filter((page) => page !== 'README.md' && !links.includes(`](${page}`)),
     [],
