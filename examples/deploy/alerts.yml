@@ -64,17 +64,10 @@ groups:
         annotations:
           summary: No member handles a verb that is needed
           runbook: docs/operate/troubleshoot.md#a-call-finds-no-worker
-      # The histogram is for nodes of 0.7. They lack zmqnet_replaced_peers, and count jobs as calls.
       - alert: ZmqnetCallsFail
         expr: >-
-          sum by (job, namespace, mesh, verb) (rate(zmqnet_calls_total{result="failed"}[2m])
-            or rate(zmqnet_call_duration_seconds_count{outcome!~"handled|delivered"}[2m])
-            unless on (job, instance) last_over_time(zmqnet_replaced_peers[2m])
-            unless on (job, namespace, mesh, verb) last_over_time(zmqnet_jobs_due[5m]))
-          / sum by (job, namespace, mesh, verb) (rate(zmqnet_calls_total{result!="aborted"}[2m])
-            or rate(zmqnet_call_duration_seconds_count[2m])
-            unless on (job, instance) last_over_time(zmqnet_replaced_peers[2m])
-            unless on (job, namespace, mesh, verb) last_over_time(zmqnet_jobs_due[5m])) > 0.05
+          sum by (job, namespace, mesh, verb) (rate(zmqnet_calls_total{result="failed"}[2m]))
+          / sum by (job, namespace, mesh, verb) (rate(zmqnet_calls_total{result!="aborted"}[2m])) > 0.05
           or sum by (job, namespace, mesh, verb) (increase(zmqnet_calls_total{result="failed"}[1h])) > 2.5
           unless sum by (job, namespace, mesh, verb) (increase(zmqnet_calls_total{result="done"}[1h])) > 0
         for: 5m
@@ -91,11 +84,8 @@ groups:
         annotations:
           summary: A handler of {{ $labels.filter }} takes no messages
           runbook: docs/operate/troubleshoot.md#a-subscriber-misses-messages
-      # A node of 0.7 has only the second counter, which includes expired messages.
       - alert: ZmqnetSubscriptionGaps
-        expr: >-
-          sum by (job, namespace, mesh, filter) (
-            rate(zmqnet_subscription_losses_total[2m]) or rate(zmqnet_subscription_gaps_total[2m])) > 0
+        expr: sum by (job, namespace, mesh, filter) (rate(zmqnet_subscription_losses_total[2m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:

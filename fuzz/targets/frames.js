@@ -25,7 +25,7 @@ export const maxBytes = 2048
 
 export function seeds() {
   const card = encodeMetadata({
-    ...{ name: 'worker-7', pattern: 'worker-*', incarnation: 5, revision: 1, version: '0.12.0' },
+    ...{ name: 'worker-7', pattern: 'worker-*', incarnation: 5, revision: 1, version: '0.14.0' },
     ...{ addresses: ['10.0.0.5:3264'], labels: { zone: 'a' }, announced: { verbs: ['resize'] } },
   })
   const shorten = (frame, index) => (index > 0 && frame.length > maxBytes ? FILLER : frame)

@@ -188,32 +188,24 @@ test('doctor suggests renewing invitations when a seed has the old key of a runn
   t.regex(fix, /has a new key; renew the invitations/)
 })
 
-test('a refused revoked ex-member is a doctor note, but a finding if its version (0.8) keeps serving', (t) => {
-  for (const [version, findings] of [
-    [undefined, 0],
-    ['0.10.0', 0],
-    ['0.8.0', 1],
-  ]) {
-    const refused = [{ name: 'laptop', version, text: 'revoked: it was revoked', agoMs: 0 }]
-    const status = { ...nodeStatus('alpha', []), refused }
-    t.deepEqual([findingsOf(status).length, noteKeys([{ status }]).length], [findings, 1 - findings])
-  }
+test('a refused revoked ex-member is a doctor note, and no finding', (t) => {
+  const refused = [{ name: 'laptop', text: 'revoked: it was revoked', agoMs: 0 }]
+  const status = { ...nodeStatus('alpha', []), refused }
+  t.deepEqual([findingsOf(status).length, noteKeys([{ status }]).length], [0, 1])
 })
 
-test('diagnose reports a revoked member that serves the store, or holds locks and runs version 0.8', (t) => {
-  const fixesOf = (version, store) => {
-    const status = nodeStatus('alpha', [peerView('bravo', { state: 'dead', revoked: true, version })])
+test('diagnose reports a revoked member that serves the store, but not one that is listed with a lock', (t) => {
+  const fixesOf = (store) => {
+    const status = nodeStatus('alpha', [peerView('bravo', { state: 'dead', revoked: true })])
     const answers = [
       { name: 'alpha', address: 'alpha:1', status, store: { servers: [], locks: [], ...store } },
     ]
     return diagnose({ answers, lan: [] }).map(({ fix }) => fix)
   }
-  const locks = [{ name: 'leader', holder: 'bravo' }]
-  t.deepEqual(fixesOf('0.8.0', { locks }), ['stop it: it runs zmqnet 0.8.0, which does not stand down'])
-  t.deepEqual(fixesOf('0.9.0', { locks }), [])
+  t.deepEqual(fixesOf({ locks: [{ name: 'leader', holder: 'bravo' }] }), [])
   const problem = { code: 'STORE_UNAVAILABLE', message: '"bravo" is dead' }
   t.regex(
-    fixesOf('0.9.0', { problem, servers: [{ name: 'bravo' }] })[0],
+    fixesOf({ problem, servers: [{ name: 'bravo' }] })[0],
     /of the revoked "bravo" from a valid/,
   )
 })

@@ -222,14 +222,13 @@ test('doctor without --invite lists a secure local node, and fails only if no ot
   t.regex(beside.out, /3264 .*a secure node needs --invite/)
 })
 
-test('doctor exits with 0 and only adds a note for a revoked 0.9 member, whether it still runs or not', async (t) => {
+test('doctor exits with 0 and only adds a note for a revoked member, whether it still runs or not', async (t) => {
   const revoked = `revoked: the certificate of "bravo" was revoked; invite it again: zmqnet keys invite 'bravo'`
   for (const text of [revoked, 'refused']) {
     const gone = peerView('bravo', {
       state: 'dead',
       link: 'down',
       revoked: true,
-      version: '0.9.0',
       problem: { text, agoMs: 0 },
     })
     const status = {

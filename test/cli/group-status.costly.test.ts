@@ -62,20 +62,6 @@ test('status names a group leader that does not answer, and still exits with 0',
   sim.resume('keeper')
 })
 
-test("status gets group statistics from a group's node when the queried node is older than 0.5", async (t) => {
-  const old = nodeStatus('alpha', [peerView('bravo', { announced: { 'zmqnet.groups': [[]] } })])
-  const counts = { waiting: 0, running: 0, oldestMs: 0, handled: 0, failed: 0 }
-  const group = { name: 'mail', filter: 'a\u001b', leader: 'bravo', workers: [], keepers: [], ...counts }
-  const call = (name: string) => async () => (name === 'bravo' ? { groups: [group], silent: [] } : old)
-  const connect = async (name = 'alpha') =>
-    createFakeClient(name, { status: async () => old, call: call(name) })
-  t.regex((await runFake(['status', '-n', 'alpha'], { library: { connect } })).out, /^mail +a\\u001b +bravo/m)
-  const { out } = await runFake(['status', '-n', 'alpha'], {
-    library: libraryOf({ status: async () => old }),
-  })
-  t.regex(out, /no statistics from bravo/)
-})
-
 test('a client can read group statistics with the "status" permission, but not with "message"', async (t) => {
   const { authority, peers, invite } = await secureFiles(t, ['alpha'])
   const alpha = await startNode(t, { name: 'alpha', peers, invite: invite('alpha') })

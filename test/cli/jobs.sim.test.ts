@@ -136,14 +136,14 @@ test('jobs cancel --all removes the waiting and delayed jobs of one verb, and no
     t.is((await jobs('cancel', ...words)).exitCode, 2)
 })
 
-test('doctor reports no-runner and no-worker for due jobs, and skips a node too old for jobs', async (t) => {
+test('doctor reports no-runner and no-worker for due jobs, and skips a node that does not allow the query', async (t) => {
   const { sim, hub, client } = await scene(t, { jobs: false })
   await sim.settle(hub.jobs.add('mail'))
-  const old = { status: () => Promise.reject(new ZmqnetError({ code: 'UNKNOWN_VERB', message: 'old' })) }
+  const strict = { status: () => Promise.reject(new ZmqnetError({ code: 'NOT_ALLOWED', message: 'no' })) }
   const connect = async (_, { seeds: [seed] }) => {
     const [name] = seed.split(':')
     const parts = { call: async () => 1, status: async () => nodeStatus(name, []), store: client.store }
-    return createFakeClient(name, { ...parts, jobs: name === 'a' ? old : client.jobs })
+    return createFakeClient(name, { ...parts, jobs: name === 'a' ? strict : client.jobs })
   }
   const argv = ['doctor', '--json', ...['a:1', 'b:1', 'c:1'].flatMap((seed) => ['--seed', seed])]
   const { out, exitCode } = await sim.settle(runFake(argv, { library: { connect } }))
@@ -212,14 +212,6 @@ test('jobs promote --retrying runs each job in backoff once, and skips delayed j
   t.deepEqual([await jobs('resume', 'mail'), runs], ['mail is resumed\n', 7])
   for (const argv of [['pause'], ['resume'], ['limit', '--clear']])
     t.regex(await jobs(...argv, `mial-${argv[0]}`), /\nWarning: no worker handles mial-/)
-})
-
-test('jobs list shows "unknown" instead of 0 for a count that a 0.6 node does not report', async (t) => {
-  const verbs = [
-    { verb: 'v', due: 0, oldestDueMs: 0, running: 0, failed: 0, done: 0, workers: 0, limits: {} },
-  ]
-  const library = libraryOf({ ping: async () => 1, jobs: { status: async () => ({ verbs }) } })
-  t.regex((await runFake(['jobs', 'list'], { library })).out, /unknown +none/)
 })
 
 test('readBody warns of input that is not UTF-8, and returns its bytes', async (t) => {

@@ -86,7 +86,7 @@ test("keys invite --client --allow puts the allowed verbs into the client's cert
 
 /** Runs revoke. `answer` is what a member says; without it, nobody answers. */
 async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>, mesh = {}) {
-  const { plant = authority(), servers = [], version = '0.9.0' } = mesh
+  const { plant = authority(), servers = [] } = mesh
   const asked: string[] = []
   const library = {
     connect: async (
@@ -99,7 +99,7 @@ async function revoke(argv: readonly string[], answer?: Partial<RevokeAnswer>, m
         status: async () =>
           nodeStatus(
             'alpha',
-            ['bravo', 'charlie', 'worker-7'].map((name) => peerView(name, { version })),
+            ['bravo', 'charlie', 'worker-7'].map((name) => peerView(name)),
           ),
         call: async () => ({ told: ['alpha'], missing: [], connected: [], ...answer }),
         store: { status: async () => ({ servers }) },
@@ -211,7 +211,7 @@ test('keys revoke also revokes an invitation that is dated in the future', async
   t.like(Authority.parse(io.files.get(PATH)).list().invited.at(-1), { name: 'bravo', state: 'revoked' })
 })
 
-test('keys revoke lists the manual follow-up steps that apply: password, seed, store, old version', async (t) => {
+test('keys revoke lists the manual follow-up steps that apply: password, seed, store', async (t) => {
   const plant = earlierAuthority()
   plant.invite('bravo', { address: '10.0.0.2:7001' })
   for (const name of ['charlie', 'laptop']) plant.invite(name)
@@ -228,10 +228,6 @@ test('keys revoke lists the manual follow-up steps that apply: password, seed, s
   t.deepEqual(await todoOf('charlie', 'postgres', 'alpha'), [], 'it did not serve the store')
   t.deepEqual(await todoOf('laptop', 'postgres', 'alpha'), ['password'], 'it is off, and may have')
   t.deepEqual(await todoOf('ops', 'postgres', 'alpha'), [])
-  t.regex(
-    (await revoke(['charlie'], {}, { plant, version: '0.8.0' })).out,
-    /^Stop charlie: it runs zmqnet 0.8/m,
-  )
   t.regex(
     (await revoke(['bravo'], {}, { plant })).out,
     /^Replace the invitations .* seed: charlie, laptop, ops$/m,
@@ -262,8 +258,8 @@ test('keys revoke --seed accepts an address whose key begins with a dash', async
   t.deepEqual([exitCode, asked], [0, ['10.0.0.9:7001']])
 })
 
-test('keys revoke names the members that failed to save the revocation or did not confirm it', async (t) => {
-  const told = ['alpha', 'bravo', 'charlie', 'old']
+test('keys revoke names the members that failed to save the revocation', async (t) => {
+  const told = ['alpha', 'bravo', 'charlie']
   const connected = [
     { peer: 'alpha' },
     { peer: 'bravo', problem: 'EROFS' },
@@ -272,9 +268,9 @@ test('keys revoke names the members that failed to save the revocation or did no
   const { exitCode, out, err } = await revoke(['bravo'], { told, connected })
   t.is(exitCode, 4)
   t.regex(out, /^bravo is out for now: .*\ncharlie could not save it, and forgets it at a restart: ENOSPC\n$/)
-  t.is(err, 'Members of version 0.2 do not say whether they saved it: old\n')
+  t.is(err, '')
   const report = jsonOf((await revoke(['bravo', '--json'], { told, connected })).out)
-  t.like(report, { isOut: false, unsaved: [{ peer: 'charlie', text: 'ENOSPC' }], unconfirmed: ['old'] })
+  t.like(report, { isOut: false, unsaved: [{ peer: 'charlie', text: 'ENOSPC' }] })
   t.deepEqual(report.connected, [])
 })
 

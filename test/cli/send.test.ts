@@ -86,13 +86,24 @@ test('send names a peer that did not ack, with the reason, and exits with 4', as
   )
 })
 
+test('send --delay sets how long the command sleeps before it sends', async (t) => {
+  const waited = []
+  await runFake('send -n bravo -d 7s hello'.split(' '), {
+    library: libraryOf({ message: async () => messageResult() }),
+    onSleep(ms, io) {
+      waited.push(ms)
+      io.interruptBy('SIGINT')
+    },
+  })
+  t.deepEqual(waited, [7000])
+})
+
 test('send --json prints exactly the specified keys', async (t) => {
   const whole = await send(['--json', 'x'])
   t.deepEqual(jsonOf(whole.out), {
     ok: true,
     node: 'bravo',
     ms: 13.1,
-    id: 'client-1/1',
     attempts: 1,
     acked: [
       { peer: 'alpha', ms: 1.25 },

@@ -26,6 +26,7 @@ function nodes(statuses: readonly Required<NodeStatus>[]): Partial<Library> {
           if (status === undefined) throw unreachable(node)
           return status
         },
+        call: async () => ({ groups: [], silent: [] }),
       }),
   }
 }

@@ -23,14 +23,10 @@ function matchesOf(text: string, pattern: RegExp): string[] {
 function undefinedTypes(page: string): string[] {
   const introduction = page.slice(0, page.indexOf('\n## '))
   const notes = matchesOf(page, /^## .*\n\n(`.*(?:\n.+)*)/gm).join(' ')
-  const deprecated = page.slice(page.indexOf('\n## Deprecated'))
   const defined = [
     ...KNOWN,
     ...matchesOf(page, /^### (\w+)/gm),
     ...matchesOf(introduction + notes, /`([\w.]+)`/g),
-    ...matchesOf(deprecated, /^- `(\w+)`/gm),
-    // The exports that the last paragraph only names.
-    ...matchesOf(deprecated.slice(deprecated.lastIndexOf('\n\n')), /`(\w+)`/g),
   ]
   const code = [...page.matchAll(/(`+)([\s\S]+?)\1/g)].map(([, , text = '']) => text.replace(/'.*?'/g, ''))
   const used = code.flatMap((text) => matchesOf(text, /\b(?:Y\.)?[A-Z][a-z]\w*|\b[A-Z]\b(?!\.)/g))

@@ -188,7 +188,7 @@ test("a client can call a feature's reserved verbs that have forClients, also ac
   ])
   t.deepEqual(rung, [2 ** 20, 1])
   const error = await sim.settle(
-    errorOf(t, host.ask({ kind: 'repeated', verb: 'zmqnet.knock', action: 'knock', needs: 'doors' })),
+    errorOf(t, host.ask({ kind: 'repeated', verb: 'zmqnet.knock', action: 'knock' })),
   )
-  t.is(error.message, 'Cannot knock: "bravo" runs a release without doors; upgrade it')
+  t.is(error.message, 'Cannot knock through "bravo": No handler for "zmqnet.knock"')
 })

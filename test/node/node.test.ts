@@ -353,7 +353,7 @@ test.serial(
     t.is(await reason.promise, 'CLOSED')
     t.like(await running, { code: 'PEER_DOWN', outcome: 'unknown' })
     t.deepEqual(log.matching(/^warn/), [
-      'warn Handlers that still ran after 150 ms and were cut off: 1; give close() a longer "drain"',
+      'warn Handlers that still ran after 150 ms and were cut off: 1; give close() a longer "drain", or "background: true" if a handler awaits it',
     ])
   },
 )

@@ -24,7 +24,7 @@ test('J6: members report whether they saved a revocation, and still refuse the r
   const body = { name: 'bravo', statement: plant.revoke('bravo') }
   const ask = async (more: object) =>
     (await charlie.call('zmqnet.revoke', { ...body, ...more }, { to: 'alpha' })) as RevokeAnswer
-  t.deepEqual((await ask({})).connected, [], 'the command of 0.2 gets no receipts')
+  t.deepEqual((await ask({})).connected, [], 'there are no receipts unless the request asks for them')
   const [saved, unsaved] = (await ask({ wantsReceipt: true })).connected
   t.deepEqual(saved, { peer: 'alpha' })
   const code = process.platform === 'win32' ? 'ENOENT' : 'ENOTDIR'

@@ -10,7 +10,7 @@ import { nodeFileTrace } from '@vercel/nft'
 import test from 'ava'
 import { startProgram } from '../support/child.ts'
 import { HANGS_MS, local, startNode, temporaryFolder, until } from '../support/mesh.ts'
-import { loadRelease, today } from '../support/release.ts'
+import { today } from '../support/release.ts'
 import { INSTALL_DEADLINE_MS, run, tarball } from '../support/tarball.ts'
 
 /** The packages that a traced build lacks on purpose. The table of builds in the manual says what follows. */
@@ -94,7 +94,7 @@ test.serial(
   },
 )
 
-async function outlivesMissingCroner(t, version) {
+async function outlivesMissingCroner(t) {
   const broken = temporaryFolder(t)
   cpSync(build, broken, { recursive: true })
   rmSync(join(broken, 'node_modules/croner'), { recursive: true })
@@ -113,7 +113,7 @@ async function outlivesMissingCroner(t, version) {
 
   app.kill('SIGTERM')
   await app.ended()
-  const runner = await version.library.createNode({
+  const runner = await today.library.createNode({
     name: 'runner',
     bind: local(0),
     seeds: [hub.address],
@@ -123,17 +123,11 @@ async function outlivesMissingCroner(t, version) {
   await until(() => runs.length >= 5, 'three more runs of the schedule')
   t.is(new Set(runs).size, runs.length)
   const [first, second] = runs.filter((id) => id !== 'ordinary').map((id) => Date.parse(id.split('@')[1]))
-  // The time that was missed first is the first after the start of the last run. 0.11 goes on from now.
-  if (version === today) t.true(second > first && second <= parkedAt + 1000, runs.join())
+  // The time that was missed first is the first after the start of the last run.
+  t.true(second > first && second <= parkedAt + 1000, runs.join())
 }
 
 test.serial(
   'a job runner without the croner package keeps a cron schedule, and a runner with it resumes it',
-  (t) => outlivesMissingCroner(t, today),
-)
-
-test.serial(
-  'a job runner of version 0.11 resumes a cron schedule that a runner without croner has kept',
-  loadRelease('0.11'),
   outlivesMissingCroner,
 )

@@ -74,3 +74,22 @@ test("a link's problem has a reason field in node.peers(), but only text and ago
   const { peers } = await sim.settle(client.status())
   t.deepEqual(Object.keys(peers[0].problem), ['text', 'agoMs'])
 })
+
+test('the result of client.message() counts a lost attempt in its attempts field', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['alpha'] })
+  const client = await sim.client('alpha')
+  t.is((await sim.settle(client.message('one'))).attempts, 1)
+  sim.setFaults({ loss: 1 })
+  sim.after(100, () => sim.setFaults({ loss: 0 }))
+  t.like(await sim.settle(client.message('two', { timeout: 200 })), { attempts: 2 })
+})
+
+test('a call with "to" rejects with INVALID_ARGUMENT if "wait" is not a number of milliseconds', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
+  for (const user of [sim.node('alpha'), await sim.client('alpha')])
+    for (const method of ['call', 'send'])
+      await t.throwsAsync(sim.settle(user[method]('work', 1, { to: 'bravo', wait: '5s', timeout: 100 })), {
+        code: 'INVALID_ARGUMENT',
+        message: /"wait"/,
+      })
+})

@@ -9,14 +9,14 @@ import { IdleClientHeartbeats } from '../../../src/core/peers/idle-clients.ts'
 const TICK_MS = 500
 const SETTINGS = { loopDelayMs: () => 0, hash: () => 0 }
 
-/** A node with `size` idle clients, of which the first is real. An old one ignores a stretched tick. */
-function crowd(size, isOld = false) {
+/** A node with `size` idle clients, of which the first is real. */
+function crowd(size) {
   const timers = new TimerQueue()
   const seen = { now: 0, toClient: 0, toNode: 0, expectedMs: TICK_MS, onlyListens: true }
   const toClient = (connection, beat) => {
     if (connection !== 0) return
     seen.toClient += 1
-    if (!isOld || beat.tickMs === TICK_MS) client.relieved(seen.now, 0, beat)
+    client.relieved(seen.now, 0, beat)
   }
   const toNode = (_, beat) => {
     seen.toNode += 1
@@ -58,8 +58,4 @@ test('L29: the heartbeat interval is not lengthened with only 700 clients, or fo
   run(3000, 1500)
   seen.onlyListens = false
   t.is(run(1100).expectedMs, TICK_MS)
-})
-
-test('L29: an older client that ignores a longer heartbeat interval gets normal heartbeats again', (t) => {
-  t.true(crowd(4000, true).run(35_000, 1500).toNode < 20)
 })

@@ -67,9 +67,9 @@ scene(
     far.handle('prices', async function* () {
       yield 5
     })
-    hub.handle('total', async (_, { call, request, send, stream, broadcast }) => [
+    hub.handle('total', async (_, { call, send, stream, broadcast }) => [
       await call('price'),
-      await request('far', 'price'),
+      await call('price', undefined, { to: 'far' }),
       (await send('price', 0, { to: 'far' })).outcome,
       await all(stream('prices')),
       (await broadcast('price', 0, { to: ['far'] })).ok,

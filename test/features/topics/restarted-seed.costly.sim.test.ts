@@ -3,22 +3,12 @@
  */
 
 import test from 'ava'
-import { OFFER } from '../../../src/features/topics/handover/pages.ts'
-import { hostOf } from '../../../src/node/host.ts'
 import { simulate } from '../../../src/sim/index.ts'
 
 const SOON_MS = 500
 
-function dropOffers(node) {
-  const host = hostOf(node)
-  const { call } = host
-  host.call = (verb, ...rest) => (verb === OFFER ? Promise.resolve() : call(verb, ...rest))
-}
-
-/** Without `takes`, no member takes a handover, as in a mesh of 0.5. */
-async function scene(t, { seed = 1, ageMs = 10_000, takes = false } = {}) {
-  const setup = takes ? undefined : dropOffers
-  const sim = await simulate({ seed, nodes: ['s', 'a', 'b', 'job'], seeds: ['s'], setup })
+async function scene(t, { seed = 1, ageMs = 10_000 } = {}) {
+  const sim = await simulate({ seed, nodes: ['s', 'a', 'b', 'job'], seeds: ['s'] })
   t.teardown(() => sim.close())
   const got = []
   for (const name of ['a', 'b']) await sim.settle(sim.node(name).subscribe('t', () => void got.push(name)))
@@ -35,20 +25,6 @@ async function scene(t, { seed = 1, ageMs = 10_000, takes = false } = {}) {
   return { sim, got, runJob }
 }
 
-for (const end of ['stop', 'crash']) {
-  test(`T7: a closing publisher waits for subscribers to reconnect to a seed that restarted after a ${end}`, async (t) => {
-    for (let seed = 1; seed <= 5; seed += 1) {
-      const { sim, got, runJob } = await scene(t, { seed })
-      await sim[end]('s')
-      await sim.run(1500 * seed)
-      await sim.restart('s')
-      await sim.run(300 * (seed % 4))
-      await runJob('t')
-      t.deepEqual(got.sort(), ['a', 'b'], `seed ${seed}`)
-    }
-  })
-}
-
 test('T7: a publisher closes at once in a new mesh that has a subscriber, or if its seed has long been up', async (t) => {
   const { sim, runJob } = await scene(t, { ageMs: 500 })
   t.true((await runJob('t')) < SOON_MS)
@@ -56,19 +32,22 @@ test('T7: a publisher closes at once in a new mesh that has a subscriber, or if 
   t.true((await runJob('unwanted')) < SOON_MS)
 })
 
-test('T7: a publisher warns when its drain ends before subscribers can reconnect to a restarted seed', async (t) => {
-  for (const drain of [1000, 5000]) {
-    const { sim, runJob } = await scene(t)
-    await sim.stop('s')
-    await sim.run(3000)
-    await sim.restart('s')
-    t.true((await runJob('t', { drain })) <= drain)
-    t.is(/may have missed subscribers/.test(sim.trace.join()), drain === 1000)
-  }
-})
+for (const end of ['stop', 'crash'])
+  test(`T7: a closing publisher reaches subscribers that reconnect to a seed that restarted after a ${end}`, async (t) => {
+    for (let seed = 1; seed <= 5; seed += 1) {
+      const { sim, got, runJob } = await scene(t, { seed })
+      await sim[end]('s')
+      await sim.run(1500 * seed)
+      await sim.restart('s')
+      await sim.run(300 * (seed % 4))
+      await runJob('t')
+      await sim.run(10_000)
+      t.deepEqual(got.sort(), ['a', 'b'], `seed ${seed}`)
+    }
+  })
 
 test('T21: a seed that has just restarted accepts a handover for the subscribers that reconnect later', async (t) => {
-  const { sim, got, runJob } = await scene(t, { takes: true })
+  const { sim, got, runJob } = await scene(t)
   await sim.stop('s')
   await sim.run(3000)
   await sim.restart('s')

@@ -16,9 +16,7 @@ const rising = (step) => `0+${step}x400`
 const RARE = `0+0x9 1+0x9 2+0x9 ${flat(3)}`
 const GONE = '1 stale'
 const ALIVE = { 'peers state=alive': flat(0) }
-/** Without this series, an input is that of a node of 0.7. */
-const NEW = { replaced_peers: flat(0) }
-const FAILING = { 'call_duration_seconds_count verb=v outcome=unknown': rising(9) }
+const FAILING = { 'calls_total verb=v result=failed': rising(9) }
 const invitation = (ageDays, leftDays) => ({
   invitation_issue_timestamp_seconds: flat(-ageDays * DAY),
   invitation_expiry_timestamp_seconds: flat(leftDays * DAY),
@@ -61,14 +59,11 @@ const CASES = {
   CallsFail: [
     [6, FAILING],
     [35, { 'calls_total result=failed': RARE }],
-    [6, { ...FAILING, 'replaced_peers instance=b': flat(0) }],
-    [6, { ...NEW, ...FAILING, 'calls_total verb=v result=failed': rising(9), 'jobs_due verb=v': flat(0) }],
-    [false, { ...NEW, ...FAILING, 'calls_total verb=v result=aborted': rising(9) }],
-    [false, { ...FAILING, 'jobs_due verb=v': flat(0) }],
+    [6, { ...FAILING, 'jobs_due verb=v': flat(0) }],
+    [false, { 'calls_total verb=v result=aborted': rising(9) }],
   ],
   SubscriptionStuck: gauge('subscriptions_stuck', 5),
   SubscriptionGaps: [
-    [6, { subscription_gaps_total: rising(1) }],
     [6, { subscription_gaps_total: rising(2), subscription_losses_total: rising(1) }],
     [false, { subscription_gaps_total: rising(1), subscription_losses_total: flat(0) }],
   ],

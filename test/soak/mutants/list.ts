@@ -288,8 +288,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'the link and the session of a name belong to two incarnations',
     clause: 'S11',
     file: 'src/core/outbound.ts',
-    find: 'if (this.#settings.ownsName(now, peer.name, message.incarnation))',
-    replace: 'if (message.incarnation !== 0)',
+    find: 'if (this.#settings.ownsName(now, name, welcome.incarnation))',
+    replace: 'if (welcome.incarnation !== 0)',
   },
   {
     name: 'a call that may have run goes to another member',

@@ -182,5 +182,5 @@ test('W5: an attempt is refunded only if the worker incarnation that got the cal
     return values.get([...keysIn('now'), ...keysIn('later')][0]).attempt
   }
   const absent = { state: 'absent' }
-  t.deepEqual([attemptAfter(1, absent), attemptAfter(2, absent), attemptAfter(1, 'unknown')], [0, 1, 1])
+  t.deepEqual([attemptAfter(1, absent), attemptAfter(2, absent)], [0, 1])
 })

@@ -29,7 +29,7 @@ function filesOf(t: ExecutionContext, passwords: string[], acl?: string[]) {
   return { path, run: () => importMqttUsers(path, files), read: () => JSON.parse(readFileSync(path, 'utf8')) }
 }
 
-test("importMqttUsers keeps mosquitto's password hashes, and the file is version 2 only while needed", async (t) => {
+test("importMqttUsers keeps mosquitto's password hashes, which make the file version 2", async (t) => {
   const { path, run, read } = filesOf(t, PASSWORDS)
   await addMqttUser(path, { name: 'own', password: 'x' })
   t.is(read().version, 1)
@@ -55,7 +55,7 @@ test("importMqttUsers keeps mosquitto's password hashes, and the file is version
   t.throws(() => new UserDirectory({ ...read(), version: 1 }), { message: /needs "version": 2/ })
   await removeMqttUser(path, 'lamp')
   await addMqttUser(path, { name: 'panel', password: 'new' })
-  t.is(read().version, 1)
+  t.is(read().version, 2)
   t.regex((await run()).omitted[0].text, /"panel": the users file has it with another password/)
 })
 

@@ -53,7 +53,7 @@ test('the web server gets zmqnet-id for jobs and calls, and zmqnet-attempt only 
   const { alpha, call } = await scene(t, ({ headers }, response) => {
     response.writeHead(200, JSON_TYPE).end(JSON.stringify([headers['zmqnet-id'], headers['zmqnet-attempt']]))
   })
-  const headers = attemptHeaders({ run: 'a', attempt: 3, deadlineMs: HANGS_MS })
+  const headers = attemptHeaders({ run: 'a', attempt: 3, attempts: 5, deadlineMs: HANGS_MS })
   t.deepEqual(await hostOf(alpha).call('work', 1, { ...PATIENT, id: 'j', headers }, AS_JOB), ['j', '3'])
   t.deepEqual(await call(1, { id: 'c' }), ['c', null])
 })
