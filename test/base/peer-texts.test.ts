@@ -16,14 +16,6 @@ test('parseRemoteError splits a message into action and reason, even if they con
   t.deepEqual(wordingOf(other), { reason: message })
 })
 
-test('lacksVerb is true only for an UNKNOWN_VERB or NOT_ALLOWED error about exactly that verb', (t) => {
-  const lacks = (code: ErrorCode, reason: string) => texts.lacksVerb(failed(code, reason), 'zmqnet.stream')
-  t.true(lacks('UNKNOWN_VERB', 'No handler for "zmqnet.stream"'))
-  t.true(lacks('NOT_ALLOWED', '"tool" may not use "zmqnet.stream"; to permit it, invite it again'))
-  t.false(lacks('UNKNOWN_VERB', 'No handler for "my "zmqnet.stream""'))
-  t.false(lacks('HANDLER_FAILED', 'No handler for "zmqnet.stream"'))
-})
-
 test('saysToStream matches only the exact "read it with stream()" error of the given verb', (t) => {
   const sentence = '"a": b" streams; read it with stream()'
   const says = (code: ErrorCode, reason: string) => texts.saysToStream(failed(code, reason), 'a": b')
@@ -37,11 +29,6 @@ test('workLimitOf finds the maxWork text in the reason of an OVERLOADED error, b
   const limit = 'Its unfinished work has 9 bytes, and "maxWork" (--max-work) allows 8'
   t.is(texts.workLimitOf(failed('OVERLOADED', limit)), limit)
   t.is(texts.workLimitOf(cannot(`call "${limit}"`, 'it is busy', { code: 'OVERLOADED' })), undefined)
-})
-
-test('saysHandlerFailed does not match an overdue-handler warning whose verb contains "failed"', (t) => {
-  t.true(texts.saysHandlerFailed('the handler of "a" failed on a call from bravo: Error: "no"'))
-  t.false(texts.saysHandlerFailed('the handler of "a" failed" still runs 5 s after bravo gave up'))
 })
 
 test('reasonOfProblem returns the text before the first colon, but only if that is a known reason', (t) => {

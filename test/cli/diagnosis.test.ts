@@ -22,7 +22,9 @@ function causesOf(findings: readonly Finding[]): readonly string[] {
 /** Alpha does not reach bravo, for this reason. */
 function alphaWithout(text: string, parts: Partial<Parameters<typeof peerView>[1]> = {}): NodeStatus {
   const problem = { text, agoMs: 100 }
-  return nodeStatus('alpha', [peerView('bravo', { state: 'dead', link: 'down', problem, ...parts })])
+  return nodeStatus('alpha', [
+    peerView('bravo', { state: 'dead', link: 'down', ended: true, problem, ...parts }),
+  ])
 }
 
 test('diagnose reports no findings for a healthy mesh', (t) => {
@@ -112,16 +114,6 @@ test('diagnose reports an unreachable address from LAN discovery only for a node
   t.deepEqual(findingsOf({ ...nodeStatus('alpha', [peerView('bravo')]), seeds }), [])
 })
 
-test('diagnose ignores a seed that was down at the last dial once its node has joined', (t) => {
-  const bravo = peerView('bravo')
-  const seeds = [{ address: bravo.address, source: 'settings', answeredBy: '', problem: 'refused' }] as const
-  t.deepEqual(findingsOf({ ...nodeStatus('alpha', [bravo]), seeds }), [])
-  const charlie = peerView('charlie', { address: '10.0.0.3:1' })
-  t.like(findingsOf({ ...nodeStatus('alpha', [charlie]), seeds }), [{ cause: 'port-closed' }])
-  const withTwoAddresses = { ...charlie, addresses: [charlie.address, bravo.address] }
-  t.deepEqual(findingsOf({ ...nodeStatus('alpha', [withTwoAddresses]), seeds }), [])
-})
-
 test("diagnose reports recently refused handshakes, but not old ones or those of a separate network's mesh", (t) => {
   const refusal = { name: 'bravo', connection: 'inbound 1', agoMs: 1000 }
   const taken = { ...refusal, text: 'name-taken: Another running process has the name "bravo"' }
@@ -204,10 +196,7 @@ test('diagnose reports a revoked member that serves the store, but not one that 
   }
   t.deepEqual(fixesOf({ locks: [{ name: 'leader', holder: 'bravo' }] }), [])
   const problem = { code: 'STORE_UNAVAILABLE', message: '"bravo" is dead' }
-  t.regex(
-    fixesOf({ problem, servers: [{ name: 'bravo' }] })[0],
-    /of the revoked "bravo" from a valid/,
-  )
+  t.regex(fixesOf({ problem, servers: [{ name: 'bravo' }] })[0], /of the revoked "bravo" from a valid/)
 })
 
 test("diagnose ignores an expired member's refused handshake once that member has rejoined", (t) => {

@@ -5,7 +5,7 @@ import { askGroups } from '../../src/cli/mesh/group-status.ts'
 import { scene } from '../features/topics/groups/scene.ts'
 import { HANGS_MS, startClient, startNode } from '../support/mesh.ts'
 import { secureFiles } from '../support/secure-mesh.ts'
-import { createFakeClient, jsonOf, libraryOf, nodeStatus, peerView, runFake } from './fake-io.ts'
+import { createFakeClient, jsonOf, runFake } from './fake-io.ts'
 
 const NAMES = ['shop', 'keeper', 'a']
 const PEERS = { peers: NAMES.map((name) => ({ name, address: `${name}:1` })), network: 'zmqnet' }

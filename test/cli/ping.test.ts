@@ -124,7 +124,7 @@ test('ping exits with 3 when it is interrupted before the first reply', async (t
 test('ping --json prints one object for each ping, and a summary', async (t) => {
   const { out } = await ping(['-n', 'bravo', '-c', '2', '--json'], { bravo: [1.5, undefined] })
   t.deepEqual(jsonLinesOf(out), [
-    { node: 'bravo', seq: 1, ms: 1.5, transport: 'tcp' },
+    { node: 'bravo', seq: 1, ms: 1.5 },
     { node: 'bravo', seq: 2, error: { code: 'NOT_SENT', message: 'Cannot reach "bravo": nobody answers' } },
     {
       summary: {
@@ -132,7 +132,6 @@ test('ping --json prints one object for each ping, and a summary', async (t) => 
         sent: 2,
         answered: 1,
         lossPercent: 50,
-        transport: 'tcp',
         minMs: 1.5,
         avgMs: 1.5,
         maxMs: 1.5,

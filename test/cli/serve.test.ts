@@ -112,7 +112,7 @@ test('serve --json prints one line when it listens, one for each event and one w
   t.deepEqual(jsonLinesOf(out), [
     {
       event: 'listening',
-      
+
       node: 'alpha',
       address: '127.0.0.1:3001',
       incarnation: 5,

@@ -144,11 +144,11 @@ test.serial('connect() reaches a node that is listed after 64 unreachable seeds'
   t.is((await client.status()).name, 'last')
 })
 
-test.serial('createNode ignores a non-boolean option "jobs" with a warning', async (t) => {
-  await newWarnings()
-  await using node = await createNode({ name: 'alpha', bind: '127.0.0.1:0', jobs: 4 as never })
-  t.is(node.members()[0]!.announced.tasks, undefined)
-  t.deepEqual(await newWarnings(), ['createNode() ignores "jobs": expected true or false, found 4'])
+test.serial('createNode rejects a non-boolean option "jobs" with CONFIG', async (t) => {
+  await t.throwsAsync(createNode({ name: 'alpha', bind: '127.0.0.1:0', jobs: 4 as never }), {
+    code: 'CONFIG',
+    message: /jobs.*expected true or false, found 4/,
+  })
 })
 
 test.serial('invite() warns about a misspelled scope, but not about valid options', async (t) => {

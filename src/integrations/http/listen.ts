@@ -63,8 +63,7 @@ export interface PageOptions {
   readonly passStatus?: boolean
   /**
    * How calls convert integers beyond 2^53. True: bigints in the mesh map to full-precision JSON numbers.
-   * False: bigints are sent as strings, and incoming numbers are rounded. Default: true, warning on first
-   * use.
+   * False: bigints are sent as strings, and incoming numbers are rounded. Default: true.
    */
   readonly bigints?: boolean
 }

@@ -5,7 +5,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import test from 'ava'
-import { bigintsOf, parseJson, printJson } from '../../../src/integrations/http/json.ts'
+import { checkBigints, parseJson, printJson } from '../../../src/integrations/http/json.ts'
 import { handleCommand, handleUrl, serveHttp } from '../../../src/integrations/http/server.ts'
 import { CAT, nodeCommand } from '../../support/child.ts'
 import { errorOf, HANGS_MS, startMesh } from '../../support/mesh.ts'
@@ -14,15 +14,9 @@ import { drain, textOf } from './workers/worker-scene.ts'
 const PATIENT = { timeout: HANGS_MS, deadline: HANGS_MS, wait: HANGS_MS }
 const ID = 1234567890123456789n
 
-test('if the option bigints is not set, the first integer beyond 2^53 logs one warning', (t) => {
-  for (const given of [undefined, true, false]) {
-    const warnings: string[] = []
-    const bigints = bigintsOf(given, { lost: (_kind, text) => warnings.push(text) } as never, 'it', 'flag')
-    printJson(parseJson(`[1, "${ID}"]`, bigints).value, bigints)
-    t.deepEqual(warnings, [])
-    printJson(parseJson(`[${ID}, ${ID}]`, bigints).value, bigints)
-    t.is(warnings.filter((each) => each.includes('"bigints: false"')).length, given === undefined ? 1 : 0)
-  }
+test('if the option bigints is not set, an integer beyond 2^53 keeps all its digits', (t) => {
+  const bigints = checkBigints(undefined)
+  t.is(printJson(parseJson(`[${ID}]`, bigints).value, bigints), `[${ID}]`)
 })
 
 for (const [bigints, written, read] of [

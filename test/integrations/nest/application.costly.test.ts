@@ -155,34 +155,26 @@ test.serial(
   },
 )
 
-test.serial(
-  'a second event handler whose group cannot be joined logs a warning, and runs with the first',
-  async (t) => {
-    const long = (count, tag) => [...Array(count).keys()].map((index) => `${tag}${index}`.padEnd(200, 'x'))
-    const cases = [
-      { events: ['bad'], extras: { group: 'audit', concurrency: 0 }, reason: /"bad".*"concurrency" must be/ },
-      { events: long(25, 'e'), reason: /"e\d+x+".*does not fit/ },
-      { events: long(15, 'e'), verbs: long(55, 'v'), reason: /"e\d+x+".*does not fit/ },
-    ]
-    for (const { events, verbs = [], extras = { group: 'audit' }, reason } of cases) {
-      const { sim, serve, logged, proxy } = await scene(t)
-      const heard = []
-      const methods = Object.fromEntries(verbs.map((verb) => [verb, [MessagePattern(verb), () => {}]]))
-      methods.first = [EventPattern(events), (event) => void heard.push(`first ${event}`)]
-      methods.later = [EventPattern(events, extras), (event) => void heard.push(`later ${event}`)]
-      await serve('one', methods)
-      for (const event of events) proxy.emit(event, event)
-      await sim.run(3000)
-      t.deepEqual(heard.sort(), events.flatMap((event) => [`first ${event}`, `later ${event}`]).sort())
-      t.regex(logged[0], reason)
-    }
-  },
-)
+test.serial('a server does not start if the group of a second event handler cannot be joined', async (t) => {
+  const long = (count, tag) => [...Array(count).keys()].map((index) => `${tag}${index}`.padEnd(200, 'x'))
+  const cases = [
+    { events: ['bad'], extras: { group: 'audit', concurrency: 0 }, reason: /"concurrency" must be/ },
+    { events: long(25, 'e'), reason: /16 KiB for all its patterns/ },
+    { events: long(15, 'e'), verbs: long(55, 'v'), reason: /16 KiB for all its patterns/ },
+  ]
+  for (const { events, verbs = [], extras = { group: 'audit' }, reason } of cases) {
+    const { serve } = await scene(t)
+    const methods = Object.fromEntries(verbs.map((verb) => [verb, [MessagePattern(verb), () => {}]]))
+    methods.first = [EventPattern(events), () => {}]
+    methods.later = [EventPattern(events, extras), () => {}]
+    await t.throwsAsync(serve('one', methods), { message: reason })
+  }
+})
 
 test.serial(
-  'a valid prefetch is passed to subscribe(), and an invalid prefetch or until only logs a warning',
+  'a valid prefetch is passed to subscribe(), and an invalid prefetch or until is an error',
   async (t) => {
-    const { sim, web, serve, logged } = await scene(t)
+    const { web, sim, serve } = await scene(t)
     const prefetches = []
     for (const node of [sim.node('one'), sim.node('two')]) {
       const subscribe = node.subscribe.bind(node)
@@ -191,20 +183,13 @@ test.serial(
         return subscribe(topic, onMessage, options)
       }
     }
-    const heard = []
-    const given = [MAX_SLOTS, undefined, MAX_SLOTS + 1, '10', null, { count: 1 }]
-    const handler = (prefetch, index) => [
-      EventPattern(`e${index}`, { prefetch }),
-      () => void heard.push(index),
-    ]
-    await serve('one', { ...given.map(handler) }, { group: 'mail', prefetch: 5 })
-    await serve('two', { only: handler(undefined, 6) }, { group: 'mail', prefetch: -1 })
-    const proxy = new ZmqnetClient(web, { until: 'all' })
-    for (const index of prefetches.keys()) proxy.emit(`e${index}`, 1)
-    await sim.run(3000)
-    t.deepEqual(prefetches, [MAX_SLOTS, 5, 5, 5, 5, 5, 0])
-    t.deepEqual(heard.sort(), [0, 1, 2, 3, 4, 5, 6])
-    t.is(logged.filter((line) => /"(prefetch|until)".* is ignored/.test(line)).length, 6)
+    const handler = (prefetch, index) => [EventPattern(`e${index}`, { prefetch }), () => {}]
+    await serve('one', { ...[MAX_SLOTS, undefined].map(handler) }, { group: 'mail', prefetch: 5 })
+    t.deepEqual(prefetches, [MAX_SLOTS, 5])
+    await t.throwsAsync(serve('two', { only: handler('10', 2) }, { group: 'mail' }), {
+      message: /"prefetch"/,
+    })
+    t.throws(() => new ZmqnetClient(web, { until: 'all' }), { message: /until/ })
   },
 )
 

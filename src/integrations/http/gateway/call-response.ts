@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { merged } from '../../../base/merged.ts'
 import { isBytes } from '../../../base/realm.ts'
 import { ZmqnetError } from '../../../errors.ts'
-import { type Bigints, printJson } from '../json.ts'
+import { printJson } from '../json.ts'
 
 /** Interval of keep-alive comments in event streams. Proxies close a response idle for 30 or 60 s. */
 const KEEP_ALIVE_MS = 15_000
@@ -52,7 +52,7 @@ export function clientErrorOf({ remote }: Failure): number | undefined {
     : undefined
 }
 
-function failureJson(failure: Failure, bigints: Bigints): string {
+function failureJson(failure: Failure, bigints: boolean): string {
   const { code, message, outcome = 'not-sent', safeToRetry = false, peer, remote, issues } = failure
   return jsonLine(
     {
@@ -69,7 +69,7 @@ function failureJson(failure: Failure, bigints: Bigints): string {
 }
 
 /** Returns one-line JSON. Also escapes Unicode line separators, at which Python, for one, splits lines. */
-function jsonLine(value: unknown, bigints: Bigints): string {
+function jsonLine(value: unknown, bigints: boolean): string {
   const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
   return printJson(value, bigints).replace(/[\u0085\u2028\u2029]/g, escaped)
 }
@@ -77,12 +77,12 @@ function jsonLine(value: unknown, bigints: Bigints): string {
 export class GatewayResponseWriter {
   readonly #request: IncomingMessage
   readonly #response: ServerResponse
-  readonly #bigints: Bigints
+  readonly #bigints: boolean
   /** The keep-alive interval while streaming events, then the timeout for the client to finish reading. */
   #timer: NodeJS.Timeout | undefined
   #isFinished = false
 
-  constructor(request: IncomingMessage, response: ServerResponse, bigints: Bigints) {
+  constructor(request: IncomingMessage, response: ServerResponse, bigints: boolean) {
     this.#bigints = bigints
     this.#request = request
     this.#response = response

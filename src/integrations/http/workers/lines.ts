@@ -6,14 +6,13 @@
 import { EncodingError } from '../../../base/decoding.ts'
 import { LineSplitter, LongLineError } from '../../../base/line-splitter.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
-import type { Bigints } from '../json.ts'
 import { failure, guessValue } from './worker.ts'
 
 interface Source {
   /** Names the server or command in error messages. */
   readonly who: string
   readonly maxReplyBytes: number
-  readonly bigints: Bigints
+  readonly bigints: boolean
   /** Default: UTF-8. */
   readonly charset?: string | undefined
   /** True if truncation is detectable, that is, `chunks` throws when the output is cut off. */

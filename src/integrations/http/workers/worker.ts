@@ -18,7 +18,7 @@ import {
   validateGroupName,
 } from '../../../node/facades/checks.ts'
 import { RESERVED_PREFIX, validateFilter } from '../../../node/facades/wire.ts'
-import { type Bigints, checkBigints, endOfString, parseJson, printJson } from '../json.ts'
+import { checkBigints, endOfString, parseJson, printJson } from '../json.ts'
 import { type GroupSource, nameOf, type WorkContext } from './group.ts'
 
 /** Matches the default `maxBody` of a node. */
@@ -47,7 +47,7 @@ export interface WorkerOptions {
   readonly lines?: boolean
   /**
    * How to convert integers beyond 2^53. True: bigints in the mesh map to full-precision JSON numbers. False:
-   * bigints are sent as strings, and incoming numbers are rounded. Default: true, warning on first use.
+   * bigints are sent as strings, and incoming numbers are rounded. Default: true.
    */
   readonly bigints?: boolean
 }
@@ -86,7 +86,7 @@ export function failure(message: string, fields: object = {}): Error {
  * Parses output that may be JSON. Returns undefined if it is not, or if it is a bare number out of range,
  * such as the hash 12e45678. Throws for JSON that exceeds the body limits, naming `who` in the message.
  */
-export function guessValue(source: string | Uint8Array, who: string, bigints: Bigints): BodyValue {
+export function guessValue(source: string | Uint8Array, who: string, bigints: boolean): BodyValue {
   const text = typeof source === 'string' ? source : decodeText(source)
   if (typeof text !== 'string') return undefined
   const parsed = parseJson(text, bigints)
@@ -121,7 +121,7 @@ function isOneContainer(output: string): boolean {
 }
 
 /** Encodes the body as ASCII JSON for a header or environment variable, when an upload takes its place. */
-export function encodeSideBody(body: BodyValue, bigints: Bigints): string {
+export function encodeSideBody(body: BodyValue, bigints: boolean): string {
   const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
   const text = printJson(body, bigints).replace(/[^ -~]/g, escaped)
   if (text.length <= MAX_SIDE_BODY_BYTES) return text
@@ -139,7 +139,7 @@ export function uploadOf({ input }: WorkContext): AsyncIterable<BodyValue> | und
 }
 
 /** Encodes one upload item for the external program. */
-export function chunkOf(item: BodyValue, bigints: Bigints): Uint8Array | string {
+export function chunkOf(item: BodyValue, bigints: boolean): Uint8Array | string {
   return isBytes(item) || typeof item === 'string' ? item : `${printJson(item, bigints)}\n`
 }
 
@@ -147,7 +147,7 @@ export function chunkOf(item: BodyValue, bigints: Bigints): Uint8Array | string 
 export async function writeUpload(
   upload: AsyncIterable<BodyValue>,
   sink: Writable,
-  bigints: Bigints,
+  bigints: boolean,
 ): Promise<void> {
   for await (const item of upload) {
     const error = await new Promise((resolve) => sink.write(chunkOf(item, bigints), resolve))

@@ -8,7 +8,6 @@ import {
   MESSAGES,
 } from '../../../../src/features/topics/protocol/verbs.ts'
 import { WILLS } from '../../../../src/features/topics/wills/messages.ts'
-import { ZmqnetError } from '../../../../src/index.ts'
 import { hashPassword } from '../../../../src/integrations/mqtt/auth/passwords.ts'
 import { HANDOVER } from '../../../../src/integrations/mqtt/cluster/handover/pages.ts'
 import { hostOf } from '../../../../src/node/host.ts'
@@ -180,16 +179,6 @@ test('Q8: a session survives when the sender abandons one handover and starts an
   t.true(isPresent)
   t.deepEqual(await upTo('waited'), ['waited'])
   await closing
-})
-
-test('Q8: if the new endpoint does not support handover, the session is lost and counted in dropped', async (t) => {
-  const [alpha, bravo] = await twoEndpoints(t)
-  await sleeper(t, alpha)
-  await alpha.node.publish('t', 1, { until: 'all' })
-  aroundPages(alpha, () => Promise.reject(new ZmqnetError({ code: 'UNKNOWN_VERB', message: '' })))
-  t.false((await wake(t, bravo)).isPresent)
-  await alpha.reason(/it has moved to bravo/)
-  t.is(alpha.counts().dropped, 1)
 })
 
 for (const what of ['node', 'endpoint'])

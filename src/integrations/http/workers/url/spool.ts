@@ -9,7 +9,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { BodyValue } from '../../../../node/api/messages.ts'
 import type { InnerContext } from '../../../../node/host.ts'
-import type { Bigints } from '../../json.ts'
 import { chunkOf, failure } from '../worker.ts'
 
 const CHUNK_BYTES = 64 * 1024
@@ -26,7 +25,7 @@ export async function spool(
   upload: AsyncIterable<BodyValue>,
   maxBytes: number,
   context: Pick<InnerContext, 'keepAlive'>,
-  bigints: Bigints,
+  bigints: boolean,
 ): Promise<Spooled> {
   const path = join(tmpdir(), `zmqnet-upload-${randomUUID()}`)
   const file = await open(path, 'wx+', 0o600).catch(throwSpoolError)

@@ -5,7 +5,7 @@
 import { decodeText, EncodingError } from '../../../../base/decoding.ts'
 import type { BodyValue } from '../../../../node/api/messages.ts'
 import { interrupted } from '../../../../node/facades/calls.ts'
-import { type Bigints, parseJson } from '../../json.ts'
+import { parseJson } from '../../json.ts'
 import { itemsOfLines } from '../lines.ts'
 import { collect, failure, guessValue, jsonLimitError } from '../worker.ts'
 import { canDecode, decoded, encodingsOf } from './content-encoding.ts'
@@ -23,7 +23,7 @@ export interface ReplyOptions {
   readonly maxReplyBytes: number
   readonly isStream: boolean
   readonly wantsLines: boolean
-  readonly bigints: Bigints
+  readonly bigints: boolean
   readonly signal: AbortSignal
   /** Reports progress when bytes arrive, even if they do not complete an item. */
   keepAlive(): void
@@ -191,7 +191,7 @@ async function readErrorBody(chunks: AsyncIterable<Buffer>, charset: string | un
 }
 
 /** Builds an error from a server's error body. JSON may have `message` and `code`, also under `error`. */
-function serverError(what: string, text: string, bigints: Bigints, status?: number): Error {
+function serverError(what: string, text: string, bigints: boolean, status?: number): Error {
   const parsed = parseJson(text, bigints)
   const value = parsed.ok ? parsed.value : undefined
   const { message, code } = Object(value?.error ?? value)

@@ -8,7 +8,7 @@ import { isBytes } from '../../../../base/realm.ts'
 import type { BodyValue } from '../../../../node/api/messages.ts'
 import { interrupted } from '../../../../node/facades/calls.ts'
 import { invalid } from '../../../../node/facades/checks.ts'
-import { type Bigints, printJson } from '../../json.ts'
+import { printJson } from '../../json.ts'
 import type { WorkContext } from '../group.ts'
 import { encodeSideBody, failure, uploadOf, writeUpload } from '../worker.ts'
 import { UpstreamConnection } from './url-connection.ts'
@@ -38,7 +38,7 @@ interface Target {
   readonly url: URL
   /** The URL as shown in error messages. */
   readonly server: string
-  readonly bigints: Bigints
+  readonly bigints: boolean
   keepAlive(): void
 }
 
@@ -71,7 +71,7 @@ export function headersOf(
     passHeaders: passed,
     keepAlive,
   }: { readonly passHeaders?: readonly string[]; readonly keepAlive?: boolean },
-  bigints: Bigints,
+  bigints: boolean,
 ): OutgoingHttpHeaders {
   const hasUpload = uploadOf(context) !== undefined
   const isRaw = hasUpload || isBytes(body)
@@ -150,7 +150,7 @@ async function* chunksOf(payload: Uint8Array): AsyncGenerator<Uint8Array> {
 }
 
 /** Encodes the body. A string is sent unquoted if the caller set a content type other than JSON. */
-function payloadOf({ body, headers }: Content, bigints: Bigints): Uint8Array {
+function payloadOf({ body, headers }: Content, bigints: boolean): Uint8Array {
   if (isBytes(body)) return body
   const isPlain = typeof body === 'string' && !JSON_TYPE.test(String(headers['content-type']))
   // Use a Buffer: with a string body, Node.js would also encode the headers as UTF-8.

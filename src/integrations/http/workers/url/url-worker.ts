@@ -13,7 +13,7 @@ import type { BodyValue } from '../../../../node/api/messages.ts'
 import { catchRejection } from '../../../../node/facades/async.ts'
 import { checkFlag, invalid, KnownOptionNames, unmet } from '../../../../node/facades/checks.ts'
 import { type Host, hostOf, type InnerContext } from '../../../../node/host.ts'
-import { type Bigints, bigintsOf } from '../../json.ts'
+import { checkBigints } from '../../json.ts'
 import { type GroupSource, joinGroup, nameOf, type WorkContext } from '../group.ts'
 import { checkWorker, failure, uploadOf, type Worker, type WorkerOptions } from '../worker.ts'
 import { type Spooled, spool } from './spool.ts'
@@ -98,7 +98,7 @@ class UrlWorker {
   /** Origin and path of the URL, for messages. Callers see those, and the rest may contain a password. */
   readonly #server: string
   readonly #dialer: UpstreamDialer
-  readonly #bigints: Bigints
+  readonly #bigints: boolean
   readonly #closed = new AbortController()
   #group: GroupMember | undefined
   #isOffered: boolean | undefined
@@ -109,7 +109,7 @@ class UrlWorker {
     this.#host = hostOf(node)
     this.#settings = settings
     this.#dialer = new UpstreamDialer(settings.url)
-    this.#bigints = bigintsOf(settings.bigints, this.#host, `the worker of "${settings.verb}"`, 'bigints')
+    this.#bigints = checkBigints(settings.bigints)
     this.#server = `${settings.url.origin}${settings.url.pathname}`
   }
 
