@@ -42,10 +42,12 @@ export const PERMITTED_SLEEPS: PermittedSleeps = {
   'support/overload': [1, 'paces a load'],
   'support/postgres': [1, POLLS],
   'support/process-group': [2, DEADLINE],
+  'support/release-nodes': [1, POLLS],
   'support/steady-node': [2, 'counts ticks, and blocks for longer than a slice'],
   'support/steady-clock': [2, 'measures stalls, and has the deadlines of all waits'],
   'support/tcp-proxy': [1, 'delays bytes, as a distant network does'],
   'releases/0.5/group-scene': [2, 'paces its bursts, and polls the status of a group'],
+  'releases/group-scene': [1, 'polls the status of a group'],
   'releases/shared/roles': [1, POLLS],
   'transport/peer-process': [1, BLOCKS],
   // Files without the mark `long`.

@@ -13,4 +13,8 @@ export const COMMITS = {
   '0.10': 'ea5ea5bb',
   '0.11': 'a0a7038f',
   '0.12': '62a61541',
+  '0.13': '78a1843b',
 }
+
+/** Its programs keep working, and its meshes can be upgraded node by node. */
+export const LAST_RELEASE = '0.13'

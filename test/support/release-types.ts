@@ -11,6 +11,9 @@ type Entries = Readonly<Record<string, readonly [source: string, values: string]
 
 const TSC = 'node_modules/typescript/bin/tsc'
 
+/** In a template literal type. */
+const ANY_TEXT = `\${string}`
+
 /** Functions whose names look like those of types. */
 const DECORATORS = ['InjectNode']
 
@@ -75,7 +78,7 @@ function comparisons(reference: string, entries: Entries): string[] {
       if (values.split(' ').includes(name))
         lines.push(`none<Exclude<keyof typeof ${before}, keyof typeof ${now}>>()`)
       if (/^[A-Z][a-z]/.test(name) && !DECORATORS.includes(name))
-        lines.push(`none<Lost<${before}, ${now}, '${name}'>>()`)
+        lines.push(`kept<Lost<${before}, ${now}, '${name}'>>()`)
       return lines
     })
   })
@@ -97,12 +100,16 @@ export function blocksOf(release: Version): { language: string; code: string }[]
     .map(([, language, code]) => ({ language, code }))
 }
 
-/** Asserts that its types have lost nothing, and that its manual compiles with the declarations `names`. */
+/**
+ * Asserts that its types have lost nothing but the paths `deprecated`, in which * stands for any text, and that
+ * its manual compiles with the declarations `names`.
+ */
 export async function checkTypes(
   t: ExecutionContext,
   release: Version,
   entries: Entries,
   names = '',
+  deprecated: readonly string[] = [],
 ): Promise<void> {
   const { folder } = release
   const project = new Project(t)
@@ -119,7 +126,9 @@ export async function checkTypes(
   const lines = comparisons(readFileSync(reference, 'utf8'), entries)
   const blocks = blocksOf(release)
   t.true(lines.length > 90 && blocks.length > 15)
-  project.write('types.ts', LOST + lines.join('\n'))
+  const excused = deprecated.map((path) => `\`${path.replace('*', ANY_TEXT)}\``).join(' | ') || 'never'
+  const kept = `declare function kept<Paths extends ${excused}>(): void`
+  project.write('types.ts', [LOST, kept, ...lines].join('\n'))
   project.write('names.d.ts', NAMES + names)
   for (const [index, { language, code }] of blocks.entries()) project.write(`${index}.m${language}`, code)
   const checks = { strict: true, checkJs: true, noImplicitAny: false, skipLibCheck: true, noEmit: true }
