@@ -15,7 +15,7 @@ const require = createRequire(import.meta.url)
 
 /** The folder of the release with this name or commit, or undefined in a copy without the commit. */
 export function builtRelease(name: string): string | undefined {
-  const commit = COMMITS[name] ?? Object.values(COMMITS).find((each) => each === name)
+  const commit = COMMITS[name] ?? /^[\da-f]{7,40}$/.exec(name)?.[0]
   if (commit === undefined) throw new Error(`test/releases/commits.ts lacks the release ${name}`)
   return builtCommit(commit)
 }
