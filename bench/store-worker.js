@@ -40,8 +40,7 @@ async function member({ seeds = [], root = '..', sockets, ...place }) {
     store,
     put: (key) => store.put(key, VALUE),
     get: async (key) => (await store.get(key))?.value,
-    // A release before 0.6 counts with `update`.
-    count: (key) => store.increment?.(key) ?? store.update(key, (value = 0) => value + 1),
+    count: (key) => store.increment(key),
     /** Resolves with a function that releases the lock. */
     acquire: (ttl) =>
       new Promise((resolve, reject) => {

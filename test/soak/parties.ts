@@ -1,5 +1,6 @@
 /** The processes of a proof, by name. Each runs one script, which gets its role as JSON. */
 
+import { LAST_RELEASE } from '../releases/commits.ts'
 import { type Running, startScript } from '../support/child.ts'
 import { libraryOf } from '../support/release-build.ts'
 
@@ -13,9 +14,9 @@ export class PartyProcesses {
     this.#deadlineMs = deadlineMs
   }
 
-  /** The script says "ready" when it takes orders. With `isOld`, it runs 0.8, which takes no batches. */
+  /** The script says "ready" when it takes orders. With `isOld`, it runs the last release. */
   start(role: { readonly name: string }, { isOld }: { readonly isOld: boolean }): Running {
-    const words = [JSON.stringify({ ...role, release: isOld ? libraryOf('0.8') : undefined })]
+    const words = [JSON.stringify({ ...role, release: isOld ? libraryOf(LAST_RELEASE) : undefined })]
     const child = startScript(undefined, this.#script, words, { execArgv: [], deadlineMs: this.#deadlineMs })
     this.#children.set(role.name, child)
     return child

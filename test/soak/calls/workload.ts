@@ -137,27 +137,15 @@ export function planOf(seed) {
   return { seed, link, role, operations, stalls, closeMs, turns }
 }
 
-/**
- * Returns for each operation when it was made, began to run and ended, and its error code, if it failed.
- * `hasTurns` needs a simulator of 0.9 or later.
- */
-export async function play(
-  { simulate },
-  { seed, link, role, operations, stalls, closeMs, turns },
-  hasTurns = false,
-) {
+/** Returns for each operation when it was made, began to run and ended, and its error code, if it failed. */
+export async function play({ simulate }, { seed, link, role, operations, stalls, closeMs, turns }) {
   const others = { member: ['shop'], client: [], 'far client': ['hub'] }[role]
   let isBusy = () => false
   const wrapProcess = (name, settings, world) => {
     if (name === 'shop') world.clock.turnMs = () => (isBusy() ? turns.ms : 0)
     return [settings, world]
   }
-  const sim = await simulate({
-    seed,
-    nodes: ['worker', ...others],
-    network: link,
-    ...(hasTurns && { wrapProcess }),
-  })
+  const sim = await simulate({ seed, nodes: ['worker', ...others], network: link, wrapProcess })
   isBusy = () => sim.now >= turns.atMs && sim.now < turns.atMs + (SLICES - 2) * turns.ms
   const shop = role === 'member' ? sim.node('shop') : await sim.client(others[0] ?? 'worker')
   const hostOf = (name) => (name === 'shop' && role !== 'member' ? 'client-1' : name)

@@ -1,4 +1,4 @@
-/** The cells that `npm test` plays, each with a seed at which release 0.12 fails. */
+/** The cells that `npm test` plays, each with a seed that has found a fault. */
 
 export const GATE_CELLS = {
   'member/dead-links/named/steady/deadline-1000': 1,

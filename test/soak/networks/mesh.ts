@@ -59,7 +59,7 @@ export class Mesh {
       advertise: shape.advertise?.(member),
       discover: shape.discover,
     }
-    const library = findLibrary((member === 'alpha' && shape.oldRelease) || release)
+    const library = findLibrary(release)
     return this.#start(member, { name: member, options, library, isClient: false })
   }
 

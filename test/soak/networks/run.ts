@@ -25,7 +25,7 @@ function choosePlays(only = Object.keys(SHAPES).join(' ')) {
   return only.split(/[ ,]+/).flatMap((word) => {
     const [name, mode] = word.split('/')
     const shape = named(SHAPES, name)
-    const modes = shape.oldRelease ? { plain: false } : { plain: false, invited: true }
+    const modes = { plain: false, invited: true }
     return (mode === undefined ? Object.keys(modes) : [mode]).map((each) => ({
       title: `${name}/${each}`,
       shape,

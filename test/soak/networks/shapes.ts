@@ -40,8 +40,6 @@ export interface Shape extends Naming {
   readonly moves?: boolean
   /** The uploader's link is fast until the upload begins. In other shapes, it is slow from the start. */
   readonly fallsSuddenly?: boolean
-  /** Alpha runs this release. Such a shape is played only without invitations. */
-  readonly oldRelease?: string
   /** The manual does not support the shape, so it is only judged by this finding of `doctor`. */
   readonly diagnosis?: string
   readonly setUp?: (network: Network) => void
@@ -65,7 +63,6 @@ export const SHAPES: Readonly<Record<string, Shape>> = {
   addresses: { seeds: FIRST_TWO.map(byIp), invited: byIp },
   'dns-seed': DNS_SEED,
   'dns-seed-a-aaaa': { ...DNS_SEED, hasIpv6: true },
-  'dns-seed-with-0.11': { ...DNS_SEED, oldRelease: '0.11' },
   'peers-names': { peers: byName, invited: byName, moves: true },
   'peers-a-aaaa': { peers: byName, invited: byName, hasIpv6: true, moves: true },
   'peers-localhost': { peers: onLocalhost, invited: onLocalhost, isOneHost: true },
