@@ -1,5 +1,5 @@
 /**
- * `npm run release-check`: runs the checks of a release, and keeps each result in a committed file, so that it
+ * `npm run release-check`: runs the checks of a release, and keeps each result in release-results/, so that it
  * goes on after an interruption. It sets no version and no tag. docs/internals/release.md describes it.
  */
 

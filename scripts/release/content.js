@@ -1,6 +1,6 @@
 /**
  * Identifies what a step has checked by hashes of the files, not by a commit. So a result still counts after
- * the commit that records it, and in another clone.
+ * its changes are committed.
  */
 
 import { execFileSync } from 'node:child_process'
@@ -9,8 +9,10 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from '../setup.js'
 
-export const RECORD_PATH = 'docs/internals/release-results.jsonl'
-export const VERDICTS_PATH = 'docs/internals/release-verdicts.md'
+/** Git ignores this folder, so the results are no part of the content. */
+export const RESULTS_FOLDER = 'release-results'
+export const RECORD_PATH = `${RESULTS_FOLDER}/results.jsonl`
+export const VERDICTS_PATH = `${RESULTS_FOLDER}/verdicts.md`
 
 /** The measured figures count as the manual, so that measuring them again repeats no other step. */
 const MANUAL = /\.md$|^llms\.txt$|^docs\/.*\.(png|svg)$|^bench\/results\//
@@ -23,10 +25,10 @@ export function git(...args) {
 export function readContent() {
   const listed = git('ls-files', '-z', '--cached', '--others', '--exclude-standard').split('\0')
   const paths = [...new Set(listed)]
-    .filter((path) => path !== '' && path !== RECORD_PATH && path !== VERDICTS_PATH)
+    .filter((path) => path !== '')
     .filter((path) => existsSync(join(ROOT, path)))
     .sort()
-  const changes = git('status', '--porcelain', '--', '.', `:!${RECORD_PATH}`, `:!${VERDICTS_PATH}`)
+  const changes = git('status', '--porcelain')
   return {
     code: hashFiles(paths.filter((path) => !MANUAL.test(path))),
     all: hashFiles(paths),

@@ -4,10 +4,10 @@
  */
 
 import { randomInt } from 'node:crypto'
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from '../setup.js'
-import { RECORD_PATH } from './content.js'
+import { RECORD_PATH, RESULTS_FOLDER } from './content.js'
 
 const PATH = join(ROOT, RECORD_PATH)
 /** The soak takes seeds of nine digits, and counts up from this one. */
@@ -31,6 +31,7 @@ export class ReleaseRecord {
   /** Writes the file anew, so that it has this release's seed and only whole lines. */
   open() {
     const lines = [{ version: this.version, seed: this.seed }, ...this.#entries]
+    mkdirSync(join(ROOT, RESULTS_FOLDER), { recursive: true })
     writeFileSync(PATH, lines.map((line) => `${JSON.stringify(line)}\n`).join(''))
   }
 

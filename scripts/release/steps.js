@@ -22,7 +22,7 @@ const MANUAL_TESTS = [
 /** The long runs come last, so that a plain failure shows early. */
 export async function listSteps(seed) {
   const { runsOf } = await import('../../dist/test/soak/runs.js')
-  const { COMMITS } = await import('../../dist/test/releases/commits.js')
+  const { COMMITS, LAST_RELEASE } = await import('../../dist/test/releases/commits.js')
   const soak = (group, when) =>
     runsOf(seed)
       .filter((run) => run.when === when)
@@ -40,7 +40,7 @@ export async function listSteps(seed) {
     ...soak('soak', undefined),
     ...soak('large', 'large'),
     { name: 'fuzz', command: 'npm run fuzz' },
-    benchmarkAgainst(Object.values(COMMITS).at(-1)),
+    benchmarkAgainst(COMMITS[LAST_RELEASE]),
   ]
   return steps.map((step) => ({ content: 'code', ...step }))
 }

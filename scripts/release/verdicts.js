@@ -27,7 +27,7 @@ export function writeVerdicts(record, steps) {
     `# The verdicts of release ${record.version}`,
     '',
     `${passed.length} of ${steps.length} steps have passed on the latest content. The seed is ${record.seed}.`,
-    `[\`npm run release-check\`](release.md) writes this page. [${basename(RECORD_PATH)}](${basename(RECORD_PATH)}) has`,
+    `[\`npm run release-check\`](../docs/internals/release.md) writes this page. [${basename(RECORD_PATH)}](${basename(RECORD_PATH)}) has`,
     'each result, with the command that repeats it.',
     '',
     '| step | verdict | commit | Node.js | minutes | details |',

@@ -7,7 +7,7 @@ import { runOk, runToEnd, startProgram } from '../support/child.ts'
 import { temporaryFolder } from '../support/mesh.ts'
 import { skipsWithout } from '../support/skip.ts'
 
-const RECORD = 'docs/internals/release-results.jsonl'
+const RECORD = 'release-results/results.jsonl'
 const SCRIPT = 'scripts/release-check.js'
 /** BEHAVIOR has JavaScript for the checks whose words contain its key. */
 const CHECK = `const words = process.argv.slice(2).join(' ')
@@ -22,12 +22,12 @@ const manifest = (version: string) =>
 const FILES = {
   'package.json': manifest('1.0.0'),
   'check.js': CHECK,
-  '.gitignore': 'dist/\n',
+  '.gitignore': readFileSync('.gitignore', 'utf8'),
   'docs/internals/release.md': '# Steps\n',
 }
 const BUILT = {
   'dist/test/soak/runs.js': "export const runsOf = () => ['one', 'two', 'three'].map((name) => ({ name }))",
-  'dist/test/releases/commits.js': "export const COMMITS = { '0.1': 'abc' }",
+  'dist/test/releases/commits.js': "export const COMMITS = { '0.1': 'abc' }, LAST_RELEASE = '0.1'",
 }
 
 class Repository {
@@ -90,26 +90,22 @@ class Repository {
 const skips = (t) => skipsWithout(t, 'git', 'signals')
 
 for (const signal of ['SIGKILL', 'SIGTERM'])
-  test(`after a ${signal} during a step, release-check resumes there in another clone, with the same seed`, async (t) => {
+  test(`after a ${signal} during a step, release-check resumes there, with the same seed`, async (t) => {
     if (skips(t)) return
-    const first = await Repository.create(t)
+    const repository = await Repository.create(t)
     // The step ends when its reader is gone, because nothing can pass a SIGKILL on.
     const endless = { two: "(function beat() { process.stdout.write('.\\n', () => setImmediate(beat)) })()" }
-    const running = startProgram(t, process.execPath, [SCRIPT, 'soak'], first.options(endless))
+    const running = startProgram(t, process.execPath, [SCRIPT, 'soak'], repository.options(endless))
     await running.until(
       () => running.lines.some((line) => line.startsWith('ran soak two')),
       'the second step',
     )
     running.kill(signal)
     await running.ended()
-    appendFileSync(join(first.folder, RECORD), '{"step":"soak/tw')
-    await first.commit()
+    appendFileSync(join(repository.folder, RECORD), '{"step":"soak/tw')
 
-    const folder = temporaryFolder(t)
-    await first.git('clone', '.', folder)
-    const second = new Repository(folder)
-    t.like(await second.check(['soak']), { code: 0, ran: ['soak two', 'soak three'] })
-    const [{ seed }, ...entries] = second.entries
+    t.like(await repository.check(['soak']), { code: 0, ran: ['soak two', 'soak three'] })
+    const [{ seed }, ...entries] = repository.entries
     t.deepEqual(
       entries.map(({ step, result, command, node }) => [step, result, command, node]),
       ['one', 'two', 'three'].map((name) => [
@@ -119,7 +115,8 @@ for (const signal of ['SIGKILL', 'SIGTERM'])
         process.version,
       ]),
     )
-    t.regex(second.read('docs/internals/release-verdicts.md'), /^3 of \d+ steps have passed/m)
+    t.regex(repository.read('release-results/verdicts.md'), /^3 of \d+ steps have passed/m)
+    t.is((await repository.git('status', '--porcelain')).out, '', 'git ignores the results')
   })
 
 test('release-check reruns only the docs tests after a docs change, and all steps after a code change', async (t) => {
@@ -129,7 +126,7 @@ test('release-check reruns only the docs tests after a docs change, and all step
     repository.write(files)
     return (await repository.check(['manual', 'smoke'])).ran
   }
-  t.deepEqual(await ranAfter({}), ['test test/docs', 'smoke'])
+  t.deepEqual(await ranAfter({ 'src/first.ts': '' }), ['test test/docs', 'smoke'])
   await repository.commit()
   t.deepEqual(await ranAfter({}), [])
   t.deepEqual(await ranAfter({ 'README.md': 'Hello' }), ['test test/docs'])
@@ -137,7 +134,7 @@ test('release-check reruns only the docs tests after a docs change, and all step
   t.deepEqual(await ranAfter({ 'src/new.ts': '' }), ['test test/docs', 'smoke'])
 })
 
-test('release-check reruns a failed step, and shows it with its --note in release-verdicts.md', async (t) => {
+test('release-check reruns a failed step, and shows it with its --note in verdicts.md', async (t) => {
   if (skips(t)) return
   const repository = await Repository.create(t)
   t.like(await repository.check(['soak'], { two: 'process.exit(1)' }), {
@@ -145,7 +142,7 @@ test('release-check reruns a failed step, and shows it with its --note in releas
     ran: ['soak one', 'soak two', 'soak three'],
   })
   t.like(await repository.check(['soak/two', '--note', 'a known race']), { code: 0, ran: [] })
-  const page = repository.read('docs/internals/release-verdicts.md')
+  const page = repository.read('release-results/verdicts.md')
   t.regex(page, /^\| soak\/two \| failed \| \w{8} \|.* a known race \|$/m)
   t.regex(page, /^\| soak: 2 runs \| passed \|/m)
   t.like(await repository.check(['soak']), { code: 0, ran: ['soak two'] })
