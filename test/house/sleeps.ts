@@ -46,9 +46,7 @@ export const PERMITTED_SLEEPS: PermittedSleeps = {
   'support/steady-node': [2, 'counts ticks, and blocks for longer than a slice'],
   'support/steady-clock': [2, 'measures stalls, and has the deadlines of all waits'],
   'support/tcp-proxy': [1, 'delays bytes, as a distant network does'],
-  'releases/0.5/group-scene': [2, 'paces its bursts, and polls the status of a group'],
   'releases/group-scene': [1, 'polls the status of a group'],
-  'releases/shared/roles': [1, POLLS],
   'transport/peer-process': [1, BLOCKS],
   // Files without the mark `long`.
   'core/security/credentials': [1, 'needs a later millisecond for its second certificate'],
@@ -85,8 +83,6 @@ export const PERMITTED_SLEEPS: PermittedSleeps = {
   'node/surroundings': [1, BLOCKS],
   'processes/crash': [2, 'gives an outage of a real process its length'],
   'processes/process-io': [1, 'polls a file that another process writes'],
-  'releases/0.4/groups': [1, 'paces a load'],
-  'releases/0.10/streams': [1, BLOCKS],
   'transport/process': [2, 'probes as a node does, and polls until a count stands still'],
 }
 

@@ -52,33 +52,32 @@ function build(commit: string, folder: string): void {
   runSync('tar', ['-x', '-C', folder], { input })
   const { buildSync } = require('esbuild')
   const common = { absWorkingDir: folder, outdir: '.', bundle: true, platform: 'node', packages: 'external' }
-  const is02 = !existsSync(join(folder, 'src/integrations'))
-  const adapters = is02 ? 'src' : 'src/integrations'
-  if (!is02) {
-    // One bundle, so that the entries have the same classes. Nest loads slowly, so only on demand.
-    const entries = ["export * from './src/index.ts'", `export * as mqtt from './${adapters}/mqtt/server.ts'`]
-    if (existsSync(join(folder, adapters, 'nest')))
-      entries.push(`export const loadNest = () => import('./${adapters}/nest/index.ts')`)
-    entries.push(`export const loadEtcd = () => import('./${adapters}/etcd/store.ts')`)
-    if (existsSync(join(folder, adapters, 'postgres')))
-      entries.push(`export * as postgres from './${adapters}/postgres/store.ts'`)
-    writeFileSync(join(folder, 'library.ts'), entries.join('\n'))
-    // No test opens its live page in a browser, so the style and the script are left out.
-    const html = readFileSync(join(folder, adapters, 'http/page/index.html'), 'utf8')
-    writeFileSync(join(folder, adapters, 'http/page.js'), `export const PAGE = ${JSON.stringify(html)}`)
-    buildSync({ ...common, entryPoints: [`${adapters}/lmdb/lmdb-process.ts`], format: 'esm' })
-  }
+  const adapters = 'src/integrations'
+  // One bundle, so that the entries have the same classes. Nest loads slowly, so only on demand.
+  const entries = ["export * from './src/index.ts'", `export * as mqtt from './${adapters}/mqtt/server.ts'`]
+  // The first writers of stored data lack Nest and PostgreSQL.
+  if (existsSync(join(folder, adapters, 'nest')))
+    entries.push(`export const loadNest = () => import('./${adapters}/nest/index.ts')`)
+  entries.push(`export const loadEtcd = () => import('./${adapters}/etcd/store.ts')`)
+  if (existsSync(join(folder, adapters, 'postgres')))
+    entries.push(`export * as postgres from './${adapters}/postgres/store.ts'`)
+  writeFileSync(join(folder, 'library.ts'), entries.join('\n'))
+  // No test opens its live page in a browser, so the style and the script are left out.
+  const html = readFileSync(join(folder, adapters, 'http/page/index.html'), 'utf8')
+  writeFileSync(join(folder, adapters, 'http/page.js'), `export const PAGE = ${JSON.stringify(html)}`)
+  buildSync({ ...common, entryPoints: [`${adapters}/lmdb/lmdb-process.ts`], format: 'esm' })
   buildSync({
     ...common,
     entryPoints: {
-      library: is02 ? 'src/index.ts' : 'library.ts',
+      library: 'library.ts',
       command: 'src/cli/main.ts',
       adapter: `${adapters}/socket.io/adapter.ts`,
       yjs: `${adapters}/yjs/provider.ts`,
-      ...(is02 ? {} : { sim: 'src/sim/index.ts', http: `${adapters}/http/server.ts` }),
+      sim: 'src/sim/index.ts',
+      http: `${adapters}/http/server.ts`,
     },
     outExtension: { '.js': '.cjs' },
-    alias: is02 ? {} : { 'msgpackr/pack': 'msgpackr/index-no-eval' },
+    alias: { 'msgpackr/pack': 'msgpackr/index-no-eval' },
     define: {
       'import.meta.url': '__filename',
       'import.meta.filename': '__filename',

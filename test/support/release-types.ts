@@ -84,10 +84,10 @@ function comparisons(reference: string, entries: Entries): string[] {
   })
 }
 
-/** The files of its manual, which has folders from 0.5 on. */
+/** The pages of its manual, without those for contributors and for earlier releases. */
 function pagesOf({ folder }: Version): string[] {
   return readdirSync(join(folder, 'docs'), { recursive: true })
-    .filter((page) => page.endsWith('.md') && !page.includes('decisions'))
+    .filter((page) => page.endsWith('.md') && !/^(internals|upgrading)/.test(page))
     .map((page) => join(folder, 'docs', page))
     .sort()
 }
@@ -95,7 +95,7 @@ function pagesOf({ folder }: Version): string[] {
 /** The code blocks of its manual. */
 export function blocksOf(release: Version): { language: string; code: string }[] {
   return pagesOf(release)
-    .filter((page) => !['api.md', 'architecture.md', 'worked-fix.md'].includes(basename(page)))
+    .filter((page) => basename(page) !== 'api.md')
     .flatMap((page) => [...readFileSync(page, 'utf8').matchAll(/^```(js|ts)\n([\s\S]*?)^```$/gm)])
     .map(([, language, code]) => ({ language, code }))
 }
@@ -108,8 +108,8 @@ export async function checkTypes(
   t: ExecutionContext,
   release: Version,
   entries: Entries,
-  names = '',
-  deprecated: readonly string[] = [],
+  names: string,
+  deprecated: readonly string[],
 ): Promise<void> {
   const { folder } = release
   const project = new Project(t)
@@ -126,7 +126,7 @@ export async function checkTypes(
   const lines = comparisons(readFileSync(reference, 'utf8'), entries)
   const blocks = blocksOf(release)
   t.true(lines.length > 90 && blocks.length > 15)
-  const excused = deprecated.map((path) => `\`${path.replace('*', ANY_TEXT)}\``).join(' | ') || 'never'
+  const excused = deprecated.map((path) => `\`${path.replace('*', ANY_TEXT)}\``).join(' | ')
   const kept = `declare function kept<Paths extends ${excused}>(): void`
   project.write('types.ts', [LOST, kept, ...lines].join('\n'))
   project.write('names.d.ts', NAMES + names)

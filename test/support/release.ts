@@ -57,22 +57,22 @@ export function yjsOf(version: Version) {
   return require(version === today ? 'zmqnet/yjs' : join(version.folder, 'yjs.cjs'))
 }
 
-/** The entry `zmqnet/sim` of a version from 0.3 on. */
+/** The entry `zmqnet/sim` of a version. */
 export function simOf(version: Version): typeof import('../../src/sim/index.ts') {
   return require(version === today ? 'zmqnet/sim' : join(version.folder, 'sim.cjs'))
 }
 
-/** The entry `zmqnet/mqtt` of a version from 0.3 on. */
+/** The entry `zmqnet/mqtt` of a version. */
 export function mqttOf(version: Version) {
   return version === today ? require('zmqnet/mqtt') : version.library.mqtt
 }
 
-/** The entry `zmqnet/nest` of a version from 0.5 on. */
+/** The entry `zmqnet/nest` of a version. */
 export async function nestOf(version: Version) {
   return version === today ? require('zmqnet/nest') : await version.library.loadNest()
 }
 
-/** The entry `zmqnet/postgres` of a version from 0.6 on. */
+/** The entry `zmqnet/postgres` of a version. */
 export function postgresOf(version: Version) {
   return version === today ? require('zmqnet/postgres') : version.library.postgres
 }

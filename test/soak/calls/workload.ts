@@ -184,8 +184,7 @@ export async function play({ simulate }, { seed, link, role, operations, stalls,
     at(atMs, () => operations.filter((each) => each.atMs === atMs).map(make), hostOf('shop'))
   if (closeMs !== Number.POSITIVE_INFINITY) at(closeMs, () => void worker.close({ drain: 6000 }), 'worker')
   await sim.runUntil(() => endedCount === operations.length, 600_000)
-  const stalled = sim.incidents.filter(({ kind }) => kind === 'stall')
   await sim.settle(shop.close())
   await sim.close()
-  return { results, stalled }
+  return { results }
 }

@@ -1,6 +1,4 @@
-/**
- * What programs of release 0.9 rely on in calls. The caller blocks its event loop, and reads between turns.
- */
+/** Calls of a caller that blocks its event loop, and reads between turns. */
 
 import test from 'ava'
 import { withFeatures } from '../../../src/assembly.ts'

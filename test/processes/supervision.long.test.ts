@@ -1,4 +1,4 @@
-/** Scripts and programs that supervise, read or scrape a node of release 0.7 keep working. */
+/** What scripts and programs rely on when they supervise, read or scrape a node. */
 
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -6,13 +6,13 @@ import { createServer } from 'node:net'
 import { join, resolve } from 'node:path'
 import test from 'ava'
 import { Counter, register } from 'prom-client'
-import { connect, createNode } from '../../../src/index.ts'
-import { serveHttp } from '../../../src/integrations/http/server.ts'
-import { postgresStore } from '../../../src/integrations/postgres/store.ts'
-import { hasEvent, Mesh, start } from '../../cli/processes.ts'
-import { startProgram } from '../../support/child.ts'
-import { until } from '../../support/mesh.ts'
-import { skipsWithout } from '../../support/skip.ts'
+import { connect, createNode } from '../../src/index.ts'
+import { serveHttp } from '../../src/integrations/http/server.ts'
+import { postgresStore } from '../../src/integrations/postgres/store.ts'
+import { hasEvent, Mesh, start } from '../cli/processes.ts'
+import { startProgram } from '../support/child.ts'
+import { until } from '../support/mesh.ts'
+import { skipsWithout } from '../support/skip.ts'
 
 /** Starts the only node of a mesh with `--json`, and a client of it. */
 async function started(t, command, module = 'export default () => {}') {

@@ -1,4 +1,4 @@
-/** What programs of release 0.9 rely on in topics. */
+/** The order in which the overlapping subscriptions of one node get a message. */
 
 import test from 'ava'
 import { withFeatures } from '../../../src/assembly.ts'

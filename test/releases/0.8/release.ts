@@ -1,5 +1,0 @@
-/** Release 0.8. */
-
-import { releaseAt } from '../shared/release.ts'
-
-export const RELEASE = releaseAt('0.8')
