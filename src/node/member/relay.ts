@@ -32,7 +32,7 @@ export class MessageRelay {
     const handled = this.#handle(body, own, this.#whenSent(result, Math.min(MAX_SENDING_MS, peersMs / 2)))
     // The call must last as long as the handler, also if the broadcast is aborted first.
     await Promise.allSettled([result, handled])
-    // `zmqnet send` before 0.11 takes its exit code from `ok`, so the client combines it with `problem`.
+    // The client combines `ok` with `problem`.
     const ok = (await result).missing.length === 0
     return Object.assign(await result, { ok, attempts: context.attempt }, await handled)
   }
