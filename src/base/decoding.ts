@@ -6,8 +6,8 @@
 /** The message completes a sentence whose subject is the input, and includes the remedy. */
 export class EncodingError extends Error {}
 
-/** A byte order mark of UTF-16 has two bytes. Windows PowerShell writes one with ">". */
-const MARK_BYTES = 2
+/** The longest byte order mark, that of UTF-8. Windows PowerShell writes that of UTF-16 with ">". */
+const MARK_BYTES = 3
 
 /** Decodes one text that arrives in chunks, and drops its byte order mark. */
 export class ChunkDecoder {
@@ -23,7 +23,7 @@ export class ChunkDecoder {
   /** Throws EncodingError. */
   decode(chunk: Uint8Array, isLast = false): string {
     const bytes = this.#start.length === 0 ? chunk : Buffer.concat([this.#start, chunk])
-    const mayBeMark = bytes.length < MARK_BYTES && (bytes[0] ?? 0xff) >= 0xfe
+    const mayBeMark = bytes.length < MARK_BYTES && (bytes[0] ?? 0xff) >= 0xef
     const isUndecided = this.#decoder === undefined && mayBeMark && !isLast
     this.#start = isUndecided ? bytes : new Uint8Array(0)
     if (isUndecided) return ''
@@ -51,7 +51,8 @@ export function decodeText(bytes: Uint8Array, charset?: string): string | Encodi
   }
 }
 
-function markedEncoding([first, second]: Uint8Array): string | undefined {
+function markedEncoding([first, second, third]: Uint8Array): string | undefined {
+  if (first === 0xef && second === 0xbb && third === 0xbf) return 'utf-8'
   if (first === 0xff && second === 0xfe) return 'utf-16le'
   return first === 0xfe && second === 0xff ? 'utf-16be' : undefined
 }

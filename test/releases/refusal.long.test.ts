@@ -82,6 +82,46 @@ test.serial(
     }),
 )
 
+test.serial(
+  'a broadcast misses a member that returns with an old release, until it is upgraded',
+  withOld,
+  async (t, old) => {
+    const peers = await peersOf(['new', 'old'])
+    const project = new Project(t)
+    project.write('peers.json', peers)
+    const { node, untilAdvised } = await start(t, today, { name: 'new', peers })
+    const startAs = async (release) => (await start(t, release, { name: 'old', peers })).node
+    const first = await startAs(today)
+    await first.ready(HANGS_MS)
+    await first.close()
+    const outdated = await startAs(old)
+    await untilAdvised()
+    await until(() => node.status().introduced.length > 0, 'the old member to dial')
+    t.regex((await assertMissing(t, node)).text, ADVICE)
+    await outdated.close()
+    await startAs(today)
+    await until(() => node.peers()[0].state === 'alive' && node.peers()[0].link === 'open', 'the upgrade')
+    t.like(await node.broadcast('note'), { ok: true, expected: 1 })
+    const { out } = await project.start([today.command, 'doctor', '--json']).ended()
+    t.deepEqual(JSON.parse(out).findings, [])
+  },
+)
+
+test.serial(
+  'a broadcast forgets an old member when another node has taken its address',
+  withOld,
+  async (t, old) => {
+    const { node, untilAdvised } = await start(t, today, { name: 'new', seeds: [] })
+    const seeds = [node.address]
+    const { node: outdated } = await start(t, old, { name: 'old', seeds })
+    await untilAdvised()
+    await outdated.close()
+    await start(t, today, { name: 'next', seeds, bind: outdated.address })
+    await until(() => /^wrong-node/.test(node.status().introduced[0].problem), 'the next dial')
+    t.like(await node.broadcast('note'), { ok: true, expected: 1 })
+  },
+)
+
 test.serial('a client refuses an old node, and a node serves an old client', withOld, async (t, release) => {
   const { node: old } = await start(t, release, { name: 'old', seeds: [] })
   const { node, heard } = await start(t, today, { name: 'new', seeds: [] })

@@ -121,23 +121,21 @@ test('E5: aborting a call that waits for a restart fails it with ABORTED, and it
   t.deepEqual(notes, [])
 })
 
-for (const way of ['context', 'node']) {
-  test(`E5: a handler's ${way}.call() back to its closing caller gets REJECTED at once, while unrelated calls wait`, async (t) => {
-    const { sim, caller, notes, bravo } = await closingBravo(t, { closingMs: 100 })
-    caller.handle('step', async (_body, context) => {
-      await sim.sleep(STEP_MS, 'alpha')
-      const error = await { context, node: caller }[way].call('note', 'back', TO).catch((cause) => cause)
-      await sim.sleep(STEP_MS, 'alpha')
-      return error.code
-    })
-    const step = bravo.call('step', 0, { to: 'alpha' })
-    await sim.run(50)
-    const other = caller.call('note', 'other', TO)
-    t.is(await sim.settle(step, 500), 'REJECTED')
-    await sim.settle(other)
-    t.deepEqual(notes, ['bravo 2: other'])
+test("E5: a handler's context.call() back to its closing caller gets REJECTED at once, while unrelated calls wait", async (t) => {
+  const { sim, caller, notes, bravo } = await closingBravo(t, { closingMs: 100 })
+  caller.handle('step', async (_body, context) => {
+    await sim.sleep(STEP_MS, 'alpha')
+    const error = await context.call('note', 'back', TO).catch((cause) => cause)
+    await sim.sleep(STEP_MS, 'alpha')
+    return error.code
   })
-}
+  const step = bravo.call('step', 0, { to: 'alpha' })
+  await sim.run(50)
+  const other = caller.call('note', 'other', TO)
+  t.is(await sim.settle(step, 500), 'REJECTED')
+  await sim.settle(other)
+  t.deepEqual(notes, ['bravo 2: other'])
+})
 
 test("E5: a send back to a closing caller gets REJECTED, even if the handler began before the caller's close()", async (t) => {
   await using sim = await simulate({ seed: 1, nodes: ['alpha', 'bravo'] })
@@ -146,9 +144,9 @@ test("E5: a send back to a closing caller gets REJECTED, even if the handler beg
   alpha.use((_context, next) => next())
   alpha.handle(
     'step',
-    async () => {
+    async (_body, context) => {
       await sim.sleep(STEP_MS * 10, 'alpha')
-      await Promise.all([alpha.send('progress', 1, TO), sim.sleep(STEP_MS / 100, 'alpha')])
+      await Promise.all([context.send('progress', 1, TO), sim.sleep(STEP_MS / 100, 'alpha')])
     },
     { concurrency: 1 },
   )

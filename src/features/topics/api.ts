@@ -56,9 +56,9 @@ export interface Received<Value = BodyValue> extends About {
 /** Options for decoding values. */
 export interface ReadOptions {
   /**
-   * Decodes binary values, such as the payloads of MQTT devices, as UTF-8 text or as JSON. Other values are
-   * unchanged. With `json`, a subscription skips invalid JSON and reports it like a handler error. Default:
-   * no decoding.
+   * Decodes binary values, such as the payloads of MQTT devices, as text or as JSON. They are UTF-8, or
+   * what a byte order mark declares. Other values are unchanged. A subscription skips a value that it cannot
+   * decode, and reports it like a handler error. Default: no decoding.
    */
   readonly as?: 'json' | 'text' | undefined
 }

@@ -214,10 +214,10 @@ test('jobs.add() rejects with QUEUE_FULL on too many failed jobs, a quota warnin
   t.like(await schedule(), { reason: 'exists' })
   t.like(await sim.settle(jobs.add('other')), { added: true })
   const ofEtcd = classifyError('database space exceeded', {}).toError(true)
-  const { noRoom, ...ofOlder } = full('/data')
-  t.deepEqual([noRoom, ofEtcd.noRoom], [ofOlder.message, ofEtcd.message])
-  const inOtherWords = { ...ofOlder, outcome: 'unknown', message: 'no room', noRoom: 'the drum is full' }
-  for (const error of [new ZmqnetError(ofOlder), new ZmqnetError(inOtherWords), ofEtcd]) {
+  const ofDisk = full('/data')
+  t.deepEqual([ofDisk.noRoom, ofEtcd.noRoom], [ofDisk.message, ofEtcd.message])
+  const inOtherWords = { ...ofDisk, outcome: 'unknown', message: 'no room', noRoom: 'the drum is full' }
+  for (const error of [new ZmqnetError(ofDisk), new ZmqnetError(inOtherWords), ofEtcd]) {
     engine.around = () => Promise.reject(error)
     await refuses('other', /is full(?!.*may still commit)/)
   }

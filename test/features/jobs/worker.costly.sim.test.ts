@@ -25,7 +25,10 @@ async function scene(t, options = {}) {
   }
   worker.handle('work', work)
   const start = (run, body, { verb = 'work', deadlineMs = 10 * MINUTE, from = 'first', ...more } = {}) => {
-    const headers = attemptHeaders({ run, attempt: 3, deadlineMs }, { user: 'ann', 'zmqnet.id': 'other' })
+    const headers = attemptHeaders(
+      { run, attempt: 3, attempts: 5, deadlineMs },
+      { user: 'ann', 'zmqnet.id': 'other' },
+    )
     const options = { id: run, headers, deadline: 20 * MINUTE, ...more }
     return hostOf(sim.node(from))
       .call(verb, body, options, AS_JOB)
@@ -269,7 +272,7 @@ test('W13: a job of a closing worker runs once, although its runner crashes', as
 
 test('W14: neither a client nor application code can forge a job with the reserved header zmqnet.job', async (t) => {
   const { sim, worker, ask } = await scene(t)
-  const headers = attemptHeaders({ run: 'forged', attempt: 3, deadlineMs: 1000 })
+  const headers = attemptHeaders({ run: 'forged', attempt: 3, attempts: 5, deadlineMs: 1000 })
   const seen = []
   const note = (_, context) => void seen.push([context.attempt, 'zmqnet.job' in context.headers])
   for (const verb of ['work', 'message']) worker.handle(verb, note)

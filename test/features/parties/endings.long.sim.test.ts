@@ -54,12 +54,12 @@ scene('E4: messages left unhandled at the drain timeout are reported as a gap', 
 })
 
 scene(
-  'E2: close() waits neither for a handler or loop that awaits it, nor for idle subscriptions',
+  'E2: a handler or loop can close in the background, and idle subscriptions do not delay that',
   async (t, { sim, party, far, wait }) => {
     const closed = []
     const close = async () => {
       await wait(10)
-      await party.close({ drain: 10_000 })
+      await party.close({ drain: 10_000, background: true })
       closed.push(sim.now)
     }
     const messages = await sim.settle(party.subscribe('stop'))
@@ -74,7 +74,10 @@ scene(
       ]),
     )
     void far.publish('stop', 1)
-    await sim.settle(loop(), 500)
+    await sim.settle(
+      loop().then(() => party.close()),
+      500,
+    )
     t.is(closed.length, 2)
   },
 )

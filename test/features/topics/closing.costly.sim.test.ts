@@ -21,47 +21,29 @@ async function scene(t) {
   return { sim, node: sim.node('b'), publish, log: [] }
 }
 
-const WAYS = {
-  'at once': async (node) => await node.close(DRAIN),
-  'by returning it': (node) => node.close(DRAIN),
-  'after other awaits': async (node, sim) => {
-    await sim.sleep(STEP_MS)
-    await node.call('echo', 1, { to: 'a' }).catch(() => {})
-    await node.close(DRAIN)
-  },
-  'in a promise chain': (node, sim) => sim.sleep(STEP_MS).then(() => node.close(DRAIN).finally(() => {})),
-  'in Promise.all()': (node, sim) => Promise.all([sim.sleep(STEP_MS), node.close(DRAIN)]),
-  'some time after calling it': async (node, sim) => {
-    const closed = node.close(DRAIN)
-    await sim.sleep(STEP_MS)
-    await closed
-  },
-}
-
-for (const [way, close] of Object.entries(WAYS)) {
-  test(`E2: close() does not wait for the topic handler that awaits it ${way}`, async (t) => {
-    const { sim, node, publish, log } = await scene(t)
-    await sim.settle(node.subscribe('stop', () => close(node, sim).then(() => log.push('closed'))))
-    await publish('stop')
-    await sim.run(SOON_MS)
-    t.deepEqual(log, ['closed'])
-  })
-}
-
-test('E2: close() in a topic handler waits for other handlers, and reports its own queued messages as a gap', async (t) => {
+test('E2: a background close() in a topic handler waits for other handlers, and for its own queue', async (t) => {
   const { sim, node, publish, log } = await scene(t)
   const handle = async (value) => {
     await sim.sleep(value === 'work' ? WORK_MS : STEP_MS)
-    if (value === 'stop') await node.close(DRAIN)
+    if (value === 'stop') await node.close({ ...DRAIN, background: true })
     log.push(value)
   }
   await sim.settle(node.subscribe('work', handle))
-  await sim.settle(
-    node.subscribe('stop', handle, { onGap: ({ reason, first }) => log.push([reason, first]) }),
-  )
+  await sim.settle(node.subscribe('stop', handle))
   await publish('work', 'stop', 'stop')
-  await sim.run(WORK_MS + SOON_MS)
-  t.deepEqual(log, ['work', ['closed', 2], 'stop'])
+  await sim.runUntil(() => log.length > 0)
+  await sim.settle(node.close(), WORK_MS)
+  t.deepEqual(log, ['stop', 'stop', 'work'])
+})
+
+test('E2: a topic handler that awaits close() is cut off when the drain ends', async (t) => {
+  const { sim, node, publish, log } = await scene(t)
+  await sim.settle(node.subscribe('stop', () => node.close(DRAIN).then(() => log.push('closed'))))
+  await publish('stop')
+  await sim.run(DRAIN.drain - SOON_MS)
+  t.deepEqual(log, [])
+  await sim.run(2 * SOON_MS)
+  t.deepEqual(log, ['closed'])
 })
 
 test('E2: close() waits for a topic handler that does not await it', async (t) => {
@@ -82,31 +64,16 @@ test('E2: close() waits for a topic handler that does not await it', async (t) =
   }
 })
 
-test('E2: a topic handler can await a close() that was started elsewhere, without a deadlock', async (t) => {
-  const { sim, node, publish } = await scene(t)
-  await sim.settle(node.subscribe('stop', () => sim.sleep(STEP_MS).then(() => node.close())))
-  await publish('stop')
-  await sim.run(100)
-  await t.notThrowsAsync(sim.settle(node.close(DRAIN), SOON_MS))
-})
-
-test('E2: close() does not wait for the for-await subscription loop that awaits it', async (t) => {
-  const { sim, node, publish } = await scene(t)
-  const messages = await sim.settle(node.subscribe('stop'))
-  await publish('stop', 'stop')
-  const loop = async () => {
-    for await (const _ of messages) await sim.sleep(STEP_MS).then(() => node.close(DRAIN))
-  }
-  await t.notThrowsAsync(sim.settle(loop(), SOON_MS))
-})
-
 for (const reader of ['handler', 'loop']) {
-  test(`E2: close() on a node or client does not wait for the group subscription's ${reader} that awaits it`, async (t) => {
+  test(`E2: a background close() in the ${reader} of a group subscription ends a node or client soon`, async (t) => {
     for (const isClient of [false, true]) {
       const { sim, node, publish, log } = await scene(t)
       const party = isClient ? await sim.client('b') : node
       const options = { group: 'g', onGap() {} }
-      const close = () => party.close(DRAIN).then(() => log.push('closed'))
+      const close = async () => {
+        await party.close({ ...DRAIN, background: true })
+        void party.close().then(() => log.push('closed'))
+      }
       const messages = await sim.settle(
         reader === 'handler' ? party.subscribe('stop', close, options) : party.subscribe('stop', options),
       )
@@ -160,64 +127,6 @@ test('E2: close() waits for a for-await subscription loop that starts just after
   }
   await sim.settle(loop())
   t.deepEqual(log, [1, 2, 3])
-})
-
-/** One function that runs twice: once as a loop, and once to close. Each has the time of its messages. */
-const CONSOLES = {
-  'closes above its loop': ({ close, messages, work, pause }) => [
-    WORK_MS,
-    async (name) => {
-      await pause()
-      if (name === 'stop') await close()
-      else for await (const _ of messages) await work()
-    },
-  ],
-  'closes before it has awaited anything': ({ close, messages, work }) => [
-    WORK_MS,
-    async (name) => {
-      if (name === 'listen') for await (const _ of messages) await work()
-      else await close()
-    },
-  ],
-  'closes while the loop takes messages': ({ close, messages, work, pause }) => [
-    STEP_MS,
-    async (name) => {
-      await pause()
-      if (name === 'listen') for await (const _ of messages) await work()
-      else await close()
-    },
-  ],
-}
-
-for (const [what, make] of Object.entries(CONSOLES)) {
-  test(`E2: close() waits for a for-await loop when another call of the same function ${what}`, async (t) => {
-    for (const isClient of [false, true]) {
-      const { sim, node, publish, log } = await scene(t)
-      const party = isClient ? await sim.client('b') : node
-      const [workMs, command] = make({
-        messages: await sim.settle(party.subscribe('news')),
-        close: () => party.close(DRAIN),
-        work: () => sim.sleep(workMs).then(() => log.push('handled')),
-        pause: () => sim.sleep(STEP_MS / 20),
-      })
-      void command('listen')
-      await publish('news', 'news', 'news', 'news')
-      await sim.run(50)
-      await sim.settle(command('stop'))
-      t.is(log.length, 4)
-    }
-  })
-}
-
-test('E2: close() does not wait for a for-await loop that awaits it through a recursive call', async (t) => {
-  const { sim, node, publish } = await scene(t)
-  const messages = await sim.settle(node.subscribe('commands'))
-  const command = async (name) => {
-    if (name === 'listen') for await (const { value } of messages) await command(value)
-    else await node.close(DRAIN)
-  }
-  await publish('commands')
-  await t.notThrowsAsync(sim.settle(command('listen'), SOON_MS))
 })
 
 for (const awaitsReady of [false, true]) {

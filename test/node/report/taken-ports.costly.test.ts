@@ -1,7 +1,6 @@
 /** What nodes and clients log when another process takes the address of a member. */
 
 import test from 'ava'
-import { startNode } from '../../../src/node/member/node.ts'
 import { simulate } from '../../../src/sim/index.ts'
 import { authorityOf, securityOf } from '../../../src/sim/keys.ts'
 import { freePorts, LogLines, startNode as startRealNode, until } from '../../support/mesh.ts'
@@ -15,8 +14,10 @@ async function scene(t, { before = {}, ...options }) {
     seed: 1,
     nodes: ['hub', 'host'],
     ...options,
-    startNode: (settings, world) =>
-      startNode({ ...settings, log, ...(settings.name === 'host' && ofHost) }, world),
+    wrapProcess(name, settings, world) {
+      if (name.startsWith('client')) return [settings, world]
+      return [{ ...settings, log, ...(name === 'host' && ofHost) }, world]
+    },
   })
   t.teardown(() => sim.close())
   await sim.run(1000)

@@ -110,19 +110,6 @@ test("G11: workers that all close at once finish the group's backlog together, e
   }
 })
 
-test('G11: close() does not wait for the group handler that awaits it', async (t) => {
-  const { sim, join, publish } = await scene(t, ['a'])
-  let isClosed = false
-  const handle = async () => {
-    await sim.node('a').close({ drain: 5000 })
-    isClosed = true
-  }
-  await join('a', { handle })
-  await publish(1)
-  await sim.run(1000)
-  t.true(isClosed)
-})
-
 test('G2: keepFor() holds the backlog of a group without workers, and does not slow the publisher', async (t) => {
   const { sim, join, publish, faults } = await scene(t, ['k', 'a'])
   sim.node('k').keepFor('orders/+', { group: 'mail' })

@@ -258,6 +258,7 @@ test('a response is decompressed up to maxReply, and may be empty or in Latin-1'
     empty: ['', 'identity'],
     emptyPacked: ['', 'br'],
     latin: [Buffer.from('"é"', 'latin1'), 'identity', 'application/json; charset=ISO-8859-1'],
+    marked: [Buffer.from('\ufeff"é"'), 'identity', 'application/json; charset=ISO-8859-1'],
     events: [gzipSync('data: 1\n\n'), 'gzip', 'text/event-stream'],
     bomb: [gzipSync(Buffer.alloc(9999)), 'gzip'],
     cut: [gzipSync('1').subarray(0, -4), 'gzip'],
@@ -268,7 +269,15 @@ test('a response is decompressed up to maxReply, and may be empty or in Latin-1'
     response.writeHead(200, { 'content-type': type, 'content-encoding': encoding }).end(bytes)
   }
   const { call, stream } = await scene(t, listener, { maxReply: 100 })
-  const values = { gzip: 1, twice: 1, mistaken: 1, empty: undefined, emptyPacked: undefined, latin: 'é' }
+  const values = {
+    gzip: 1,
+    twice: 1,
+    mistaken: 1,
+    empty: undefined,
+    emptyPacked: undefined,
+    latin: 'é',
+    marked: 'é',
+  }
   for (const [name, value] of Object.entries(values)) t.is(await call(name), value)
   t.deepEqual(await drain(stream('events')), { items: [1] })
   const errors = { bomb: /more than 100 bytes/, cut: /is not the gzip/, nan: /has no NaN/ }
