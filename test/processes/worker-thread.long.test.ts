@@ -1,6 +1,7 @@
 /** A node in a worker thread: however the worker ends, the program around it goes on. */
 
 import test from 'ava'
+import { Authority } from '../../src/index.ts'
 import { runOk } from '../support/child.ts'
 import { HANGS_MS, peersOf } from '../support/mesh.ts'
 
@@ -17,7 +18,7 @@ for (const [how, end] of Object.entries(ENDS)) {
     const peers = JSON.stringify(await peersOf(['alpha', 'bravo']))
     const worker = `
       import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
-        const node = await createNode({ name: 'alpha', peers: ${peers} })
+        const node = await createNode({ name: 'alpha', peers: ${peers}, sockets: 'libzmq' })
         ${end}
       })`
     const program = `
@@ -33,7 +34,7 @@ test('the main thread survives when a worker thread exits during transfers of la
   const peers = JSON.stringify(await peersOf(['alpha', 'bravo']))
   const worker = `
     import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
-      const node = await createNode({ name: 'alpha', peers: ${peers} })
+      const node = await createNode({ name: 'alpha', peers: ${peers}, sockets: 'libzmq' })
       const options = { to: 'bravo', onProgress: () => process.exit(0) }
       for (let count = 0; count < 20; count += 1) node.call('echo', Buffer.alloc(5_000_000), options)
     })`
@@ -53,41 +54,20 @@ test('the main thread survives when a worker thread exits during transfers of la
   t.is(out, 'the program goes on\n')
 })
 
-test('worker.terminate() is safe for a worker thread whose node uses direct sockets', async (t) => {
-  const peers = JSON.stringify(await peersOf(['alpha', 'bravo']))
-  const worker = `
-    import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
-      await createNode({ name: 'alpha', peers: ${peers}, sockets: 'direct' })
-      require('node:worker_threads').parentPort.postMessage('runs')
-    })`
-  const program = `
-    const worker = new (require('node:worker_threads').Worker)(${JSON.stringify(worker)}, { eval: true })
-    worker.on('message', () => worker.terminate().then(() => console.log('the program goes on')))`
-  const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
-  t.is(out, 'the program goes on\n')
-})
-
-test('a node defaults to direct sockets in a Nitro thread, and logs a terminate() hint in other worker threads', async (t) => {
-  const worker = `
-    import(${JSON.stringify(LIBRARY)}).then(async ({ createNode }) => {
-      const { parentPort, workerData } = require('node:worker_threads')
-      const lines = []
-      const log = { debug() {}, info: (line) => lines.push(line), warn() {}, error() {} }
-      const node = await createNode({ name: 'alpha', peers: ${JSON.stringify(await peersOf(['alpha']))}, log, sockets: workerData?.sockets })
-      const { sockets } = node.status()
-      if (sockets === 'libzmq') await node.close()
-      parentPort.postMessage(sockets + ' ' + lines.some((line) => line.includes('worker.terminate()')))
-    })`
-  const program = `(async () => {
-    const nitro = { NITRO_DEV_WORKER_ID: '1' }
-    const named = ['Nitro_0', 'nitro-vite', 'nitrogen'].map((name) => [{}, { name }])
-    for (const [env, workerData] of [[nitro], [nitro, { sockets: 'libzmq' }], [{}], ...named]) {
-      const options = { eval: true, env: { ...process.env, ...env }, workerData }
-      const worker = new (require('node:worker_threads').Worker)(${JSON.stringify(worker)}, options)
-      console.log(...(await require('node:events').once(worker, 'message')))
-      await worker.terminate()
-    }
-  })()`
-  const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
-  t.is(out, 'direct false\nlibzmq false\nlibzmq true\ndirect false\ndirect false\nlibzmq true\n')
-})
+for (const mode of ['plain', 'secure'])
+  test(`worker.terminate() of a thread with a ${mode} node and a client ends no process`, async (t) => {
+    const authority = mode === 'secure' ? Authority.create('threads') : undefined
+    const ofNode = { name: 'alpha', bind: '127.0.0.1:0', seeds: [], invite: authority?.invite('alpha').line }
+    const ofClient = { invite: authority?.invite('tool', { client: true }).line }
+    const worker = `
+      import(${JSON.stringify(LIBRARY)}).then(async ({ connect, createNode }) => {
+        const node = await createNode(${JSON.stringify(ofNode)})
+        await connect({ seeds: [node.address], ...${JSON.stringify(ofClient)} })
+        require('node:worker_threads').parentPort.postMessage(node.status().sockets)
+      })`
+    const program = `
+      const worker = new (require('node:worker_threads').Worker)(${JSON.stringify(worker)}, { eval: true })
+      worker.on('message', (sockets) => worker.terminate().then(() => console.log(sockets)))`
+    const { out } = await runOk(process.execPath, ['-e', program], { cwd: '.', deadlineMs: HANGS_MS })
+    t.is(out, 'direct\n')
+  })
