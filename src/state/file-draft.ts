@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { printable } from '../base/text.ts'
+import { emitWarning } from '../stderr.ts'
 
 export interface DraftOptions {
   /** The temporary file. Only one draft can have a given path, so it can serve as a lock. Default: random. */
@@ -142,5 +143,5 @@ function succeeds(change: () => void): boolean {
 }
 
 function warn(text: string): void {
-  process.emitWarning(printable(text), 'ZmqnetWarning')
+  emitWarning(printable(text))
 }
