@@ -64,7 +64,7 @@ for (const program of ['serve', 'closeOnSignals']) {
         const module = moduleOf(signal(name), `${signal(name)}; ${BLOCK}`, name)
         const { running, reply } = await callDuringStop(t, program, module)
         t.is(await reply, 'done')
-        t.like(await running.ended(), { code: 0 })
+        t.like(await running.ended(), { code: program === 'closeOnSignals' && name === 'SIGINT' ? 130 : 0 })
       }
     },
   )

@@ -106,7 +106,7 @@ test('every step of the tutorial works, from installing the tarball to a secure 
   const name = await joined(graceful)
   const caller = reader.start(FIRST)
   await caller.until((out) => out.includes(name), 'first results')
-  t.like(await pressCtrlC(graceful), { code: 0, err: '' })
+  t.like(await pressCtrlC(graceful), { code: 130, err: '' })
   await logged(`peer ${name} has left`)
   await reader.sees(hub)
   t.deepEqual(await workersOf(t, caller), [name, farName].sort())

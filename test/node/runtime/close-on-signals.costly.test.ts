@@ -26,9 +26,9 @@ async function startWorker(t, option: string, more = '') {
   return worker
 }
 
-for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+for (const [signal, exitCode] of Object.entries({ SIGINT: 130, SIGTERM: 0 })) {
   test.serial(
-    `with closeOnSignals, ${signal} lets running calls finish, and exits with 0 after the last node closes`,
+    `with closeOnSignals, ${signal} lets running calls finish, and exits with ${exitCode} after the last node closes`,
     async (t) => {
       if (skipsWithout(t, 'signals')) return
       const idle = `await createNode({ name: 'idle', bind: '127.0.0.1:0', seeds: [], log, closeOnSignals: true })`
@@ -37,11 +37,53 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
       await worker.until((out) => out.includes('idle is closed'), 'end of the idle node')
       worker.endInput()
       const { code, out } = await worker.ended()
-      t.is(code, 0)
+      t.is(code, exitCode)
       t.true(out.includes('finished\n') && out.includes('alpha is closed'), out)
     },
   )
 }
+
+test.serial('with closeOnSignals, SIGINT keeps an exit code that the program has set', async (t) => {
+  if (skipsWithout(t, 'signals')) return
+  const worker = await startWorker(t, '{ drain: 0 }', 'process.exitCode = 7')
+  t.like(await worker.end('SIGINT'), { code: 7 })
+})
+
+test.serial("with closeOnSignals, the process waits for the program's own signal listener", async (t) => {
+  if (skipsWithout(t, 'signals')) return
+  const cleanup = `process.once('SIGTERM', async () => {
+    const resumed = once(process, 'SIGUSR2')
+    await node.close()
+    await client.close()
+    console.log('cleans up')
+    await resumed
+    console.log('cleaned up')
+    process.exit(5)
+  })`
+  const worker = await startWorker(t, 'true', cleanup)
+  worker.kill('SIGTERM')
+  await worker.until((out) => out.includes('alpha is closing'), 'closing')
+  worker.endInput()
+  await worker.until((out) => out.includes('cleans up'), 'the cleanup')
+  const { code, out } = await worker.end('SIGUSR2')
+  t.deepEqual([code, out.includes('cleaned up')], [5, true])
+})
+
+test.serial('with closeOnSignals, a process with its own signal listener ends with the drain', async (t) => {
+  if (skipsWithout(t, 'signals')) return
+  const worker = await startWorker(t, '{ drain: 300 }', "process.on('SIGTERM', () => {})")
+  t.like(await worker.end('SIGTERM'), { code: 0 })
+})
+
+test.serial(
+  'with closeOnSignals, a script that SIGINT interrupts exits with 130, not with CLOSED',
+  async (t) => {
+    if (skipsWithout(t, 'signals')) return
+    const script = `void (async () => { for (;;) await node.call('zmqnet.echo', 1, { to: 'alpha' }).then(() => node.publish('t', 1)) })()`
+    const worker = await startWorker(t, '{ drain: 300 }', script)
+    t.like(await worker.end('SIGINT'), { code: 130 })
+  },
+)
 
 test.serial('with closeOnSignals, a second signal exits immediately with code 130', async (t) => {
   if (skipsWithout(t, 'signals')) return
