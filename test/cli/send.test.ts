@@ -110,6 +110,7 @@ test('send --json prints exactly the specified keys', async (t) => {
       { peer: 'charlie', ms: 12.5 },
     ],
     missing: [],
+    left: [],
   })
   const part = await send(['--json', 'x'], partial)
   t.is(part.exitCode, 4)
@@ -127,30 +128,28 @@ test('send exits with 4 when the broadcast result is not ok', async (t) => {
   t.is((await send(['x'], messageResult({ ok: false }))).exitCode, 4)
 })
 
-test('send shows a handler error on the target node, and exits with 4 only with --strict', async (t) => {
-  const failed = messageResult({ handlerError: 'disk full' })
+test('send shows a handler error on the target node, and exits with 4', async (t) => {
+  const failed = messageResult({ ok: false, handlerError: 'disk full' })
   const plain = await send(['x'], failed)
-  t.is(plain.exitCode, 0)
+  t.is(plain.exitCode, 4)
   t.regex(plain.out, /^ {2}bravo +failed to handle it \(disk full\)$/m)
-  t.like(jsonOf((await send(['--json', 'x'], failed)).out), { ok: true, handlerError: 'disk full' })
-  const strict = await send(['--strict', '--json', 'x'], failed)
-  t.is(strict.exitCode, 4)
-  t.like(jsonOf(strict.out), { ok: false, missing: [{ peer: 'bravo', reason: 'refused' }] })
+  const json = jsonOf((await send(['--json', 'x'], failed)).out)
+  t.like(json, { ok: false, missing: [], handlerError: 'disk full' })
   const alone = await send(['x'], { ...failed, expected: 0, acked: [] })
   t.regex(alone.out, /disk full/)
 })
 
-test('send warns if the node has not reached its mesh, and exits with 4 only with --strict', async (t) => {
+test('send says that the node has not reached its mesh, and exits with 4', async (t) => {
   const problem = '"bravo" has not reached its mesh'
   const alone = messageResult({ ok: false, problem })
-  t.like(await send(['x'], alone), {
-    exitCode: 0,
-    err: `Members may have missed it: ${problem} (see --strict)\n`,
-  })
-  t.like(jsonOf((await send(['--json', 'x'], alone)).out), { ok: true, problem })
-  const strict = await send(['--strict', '--json', 'x'], alone)
-  t.is(strict.exitCode, 4)
-  t.like(jsonOf(strict.out), { ok: false, missing: [], problem })
+  t.like(await send(['x'], alone), { exitCode: 4, err: `Members may have missed it: ${problem}\n` })
+  t.like(jsonOf((await send(['--json', 'x'], alone)).out), { ok: false, missing: [], problem })
+})
+
+test('send --json names the listed nodes that have left, also without --strict', async (t) => {
+  const result = messageResult({ expected: 1, acked: [{ peer: 'alpha', ms: 1 }] })
+  t.like(jsonOf((await send(['--json', 'x'], result)).out), { ok: true, left: ['charlie'] })
+  t.like(jsonOf((await send(['--json', '--strict', 'x'], result)).out), { ok: false, left: ['charlie'] })
 })
 
 test('send refuses input that is not UTF-8, and warns of such an argument', async (t) => {

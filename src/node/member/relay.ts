@@ -6,6 +6,7 @@
 import { MESSAGE_VERB } from '../../core/wire/built-in-verbs.ts'
 import type { BodyValue, Handler } from '../api/messages.ts'
 import { until } from '../async/waiting.ts'
+import { withVerdict } from '../calls/message-verdict.ts'
 import { packError } from '../errors/remote-error.ts'
 import type { CoreDriver } from '../runtime/driver.ts'
 import type { CallContext } from './context.ts'
@@ -25,16 +26,14 @@ export class MessageRelay {
     this.#handler = handler
   }
 
-  async relay(body: BodyValue, context: CallContext): Promise<BroadcastReply> {
+  async relay(body: BodyValue, context: CallContext): Promise<BroadcastReply & { attempts: number }> {
     const peersMs = fanOutMs(context)
     const own = context.as(MESSAGE_VERB, 'message', this.#driver.now + peersMs)
     const result = fanOut(context, MESSAGE_VERB, body)
     const handled = this.#handle(body, own, this.#whenSent(result, Math.min(MAX_SENDING_MS, peersMs / 2)))
     // The call must last as long as the handler, also if the broadcast is aborted first.
     await Promise.allSettled([result, handled])
-    // The client combines `ok` with `problem`.
-    const ok = (await result).missing.length === 0
-    return Object.assign(await result, { ok, attempts: context.attempt }, await handled)
+    return withVerdict({ ...(await result), attempts: context.attempt, ...(await handled) })
   }
 
   /** Resolves when the text has left, or its broadcast has ended. Undefined if it has left at once. */

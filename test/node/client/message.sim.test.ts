@@ -60,7 +60,7 @@ test('client.message() reports an incomplete body, not an unreachable peer, if t
 test("client.message() returns the error of its own node's handler as handlerError", async (t) => {
   const { sim, send } = await scene(t)
   sim.node('alpha').handle('message', () => Promise.reject(new Error('disk full')))
-  t.like(await send('x'), { ok: true, handlerError: 'disk full' })
+  t.like(await send('x'), { ok: false, handlerError: 'disk full' })
 })
 
 test('message listeners get the full text, and the log truncates it without splitting a character', async (t) => {

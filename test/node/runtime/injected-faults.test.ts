@@ -55,7 +55,7 @@ test('if listen() rejects with a non-Error value, the node fails to start with C
   t.regex(error.message, /^Cannot start "alpha" on 127\.0\.0\.1:\d+: a text$/)
 })
 
-test("client.message() succeeds if the relaying node's handler throws, and that node logs the error", async (t) => {
+test("client.message() is not ok if the relaying node's handler throws, and that node logs the error", async (t) => {
   const peers = await peersOf(['alpha', 'bravo'])
   const log = new LogLines()
   const alpha = await startNode(t, { name: 'alpha', peers, log })
@@ -65,7 +65,7 @@ test("client.message() succeeds if the relaying node's handler throws, and that 
     throw new Error('a bug')
   })
   const client = await startClient(t, 'alpha', { peers })
-  t.like(await client.message('text'), { ok: true, expected: 1, missing: [] })
+  t.like(await client.message('text'), { ok: false, expected: 1, missing: [], handlerError: 'a bug' })
   t.regex(
     await log.first(/failed on/),
     /^warn the handler of "message" failed on a message from .*: Error: a bug\n/,
