@@ -37,6 +37,8 @@ export interface OutgoingRequest {
   /** Time limit excluding the wait for the peer. Default: until `deadlineAt`. */
   readonly workMs?: number | undefined
   readonly idempotent: boolean
+  /** How many incarnations may run an idempotent request, if that is less than `retries` allows (V6). */
+  readonly maxRuns?: number | undefined
   /** If true, the last attempt lasts until the deadline (V10). */
   readonly lastsUntilDeadline?: boolean | undefined
   /** Set if a running peer always answers in time: the latest end of the wait for a delayed reply (R20). */

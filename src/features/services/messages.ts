@@ -30,6 +30,8 @@ export const ClientCall = shape.tuple({
     where: shape.anything,
     whenDown: shape.anything,
     workMs: shape.optional(shape.count),
+    /** How often the node may start the handler of an idempotent call (V6). */
+    runs: shape.optional(shape.count),
   }),
   body: shape.anything,
 })

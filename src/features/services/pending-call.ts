@@ -115,7 +115,7 @@ export class PendingCall implements WaitQueueNode<PendingCall> {
     this.time.allowWait(maxMs - this.wholeMs, now + maxMs)
     this.endsAt = inner.stream && deadlineAt
     this.waitMs = wait
-    this.maxRuns = maxRuns(retries)
+    this.maxRuns = Math.min(maxRuns(retries), inner.maxRuns ?? Number.POSITIVE_INFINITY)
     this.#host = host
     this.#resolve = resolve
   }

@@ -19,8 +19,10 @@ export interface FailedAttempt {
   readonly error: ZmqnetError
   /** True if the node replied with the error, false if the call to the node itself failed. */
   readonly isAnswer: boolean
-  /** Number of nodes that may have run the request, including this one. */
-  readonly runs: number
+  /** True if the node has used up its share of the call's runs, and gave up only for that reason. */
+  readonly isSpent: boolean
+  /** True if the request has runs left for another attempt, although this one may have run. */
+  readonly hasRunsLeft: boolean
   /** Number of backoff delays so far. */
   readonly pauses: number
   readonly leftMs: number
@@ -33,6 +35,21 @@ export interface FailedAttempt {
   readonly mayReturn: boolean
   /** True if the error is from a node that just restarted and may not have set its handlers yet. */
   readonly isStarting: boolean
+}
+
+/** Returns how often the handler of an idempotent request may start in all (V6). */
+export function totalRuns({ retries = REQUEST_RETRY_POLICY.retries }: CallOptions): number {
+  return maxRuns(retries)
+}
+
+/**
+ * Returns the runs that an idempotent call grants the node that relays it. A node that is lost may have used
+ * them all, so it gets only half of those that are left. Undefined for other calls.
+ */
+export function runsPerNode(options: CallOptions, usedRuns = 0): number | undefined {
+  return options.idempotent === true
+    ? Math.max(1, Math.floor((totalRuns(options) - usedRuns) / 2))
+    : undefined
 }
 
 /** Returns the delay before the next attempt, or undefined if the request must not be retried. */
@@ -49,6 +66,7 @@ function retryReason(request: ClientRequest, failed: FailedAttempt): 'lost' | 'b
   const failsWhenDown = request.options?.whenDown === 'fail'
   if (request.kind === 'pinned' || (failsWhenDown && error.code === 'REJECTED' && !hasOtherNode))
     return undefined
+  if (failed.isSpent && failed.hasRunsLeft) return 'lost'
   const mayRetry = isLost(error, isAnswer) && mayRunAgain(failed, request.options)
   // Here `isAnswer` means that the node replied CLOSED, so an immediate retry there would fail.
   if (mayRetry && (hasOtherNode || (failed.isBehind && !isAnswer))) return 'lost'
@@ -72,7 +90,6 @@ export function didNotRun({ outcome }: ZmqnetError): boolean {
   return outcome === 'not-sent' || outcome === 'rejected'
 }
 
-function mayRunAgain({ error, runs }: FailedAttempt, options: CallOptions = {}): boolean {
-  const { idempotent, retries = REQUEST_RETRY_POLICY.retries } = options
-  return didNotRun(error) || (error.outcome === 'unknown' && idempotent === true && runs < maxRuns(retries))
+function mayRunAgain({ error, hasRunsLeft }: FailedAttempt, { idempotent }: CallOptions = {}): boolean {
+  return didNotRun(error) || (error.outcome === 'unknown' && idempotent === true && hasRunsLeft)
 }

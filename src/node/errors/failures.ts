@@ -24,6 +24,8 @@ export interface FailedOperation {
   readonly mayHaveRunBefore?: boolean
   /** Set if the link is open, and this process itself has used up the time. */
   readonly ownDelay?: string | undefined
+  /** True for a user's call whose peer is alive, and so probably still runs the handler. */
+  readonly mayStillRun?: boolean
   /** The reason of the caller's signal, if it aborted. */
   readonly abortReason?: unknown
 }
@@ -60,7 +62,8 @@ function detailsOf(attempted: FailedOperation, failure: Failure): Details {
       return { code: 'QUEUE_FULL', why: `${textOfQuota(failure.fullness)}; make fewer at a time` }
     case 'timeout': {
       const times = attempts > 1 ? ` and ${attempts} attempts` : ''
-      const cause = ownDelay === undefined ? '' : `; ${ownDelay}`
+      const remedy = attempted.mayStillRun ? '; if its handler needs longer, raise "deadline"' : ''
+      const cause = ownDelay === undefined ? remedy : `; ${ownDelay}`
       return { code: 'TIMEOUT', ...unknown, why: `no answer within ${ms} ms${times}${cause}` }
     }
     case 'restarted':

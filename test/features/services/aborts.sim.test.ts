@@ -56,3 +56,10 @@ test('V7: aborted overdue calls do not open the circuit breaker if the worker an
   await sim.run(10)
   t.deepEqual(avoided, [])
 })
+
+test('V7: one abort of many overdue calls does not open the circuit breaker', async (t) => {
+  const { sim, call, avoided } = await start(t, (_, body) => (body === 'long' ? 5000 : 1))
+  await sim.settle(Promise.all(Array.from({ length: 20 }, () => call('long', 1000))))
+  await sim.run(10)
+  t.deepEqual(avoided, [])
+})

@@ -52,7 +52,7 @@ test('a node can call itself: its handler gets a copy, and errors, signals and d
   t.is((await sim.settle(alpha.call('zmqnet.echo', large, to))).length, large.length)
   await t.throwsAsync(sim.settle(alpha.call('nothing', 1, to)), { message: /No handler for "nothing"/ })
   await t.throwsAsync(sim.settle(alpha.call('wait', 1, { ...to, timeout: 100, retries: 0 })), {
-    message: 'Cannot call "wait" on "alpha": no answer within 100 ms',
+    message: /^Cannot call "wait" on "alpha": no answer within 100 ms; .* raise "deadline"$/,
   })
   await t.throwsAsync(sim.settle(alpha.call('change', body, { to: 'bravo' })), {
     message: 'Cannot call "change" on "bravo": this node knows no peers yet; await ready() first',

@@ -282,7 +282,10 @@ test.serial(
     )
     const tookMs = sim.now - startedAt
     t.like(error, { code: 'TIMEOUT', outcome: 'unknown', safeToRetry: false, peer: 'bravo' })
-    t.regex(error.message, /^Cannot call "never" on "bravo": no answer within \d+ ms and \d attempts$/)
+    t.regex(
+      error.message,
+      /^Cannot call "never" on "bravo": no answer within \d+ ms and \d attempts; .* raise "deadline"$/,
+    )
     t.true(tookMs >= 750 && tookMs < 1000, `${tookMs} ms`)
     t.true(alpha.status().counters.retries >= 1)
     const again = alpha.call('never', 1, { to: 'bravo', timeout: 300, retries: 0, idempotent: true })

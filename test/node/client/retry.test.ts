@@ -7,7 +7,8 @@ import { pauseBeforeNext } from '../../../src/node/client/retry.ts'
 const error = (code, outcome) => new ZmqnetError({ code, outcome, message: code })
 const FIRST = {
   isAnswer: false,
-  runs: 0,
+  isSpent: false,
+  hasRunsLeft: true,
   pauses: 0,
   leftMs: 5000,
   hasOtherNode: false,
@@ -18,7 +19,7 @@ const FIRST = {
 }
 const NOT_SENT = { error: error('NOT_SENT', 'not-sent') }
 const MOVED = { ...NOT_SENT, hasOtherNode: true }
-const DIED = { error: error('PEER_DOWN', 'unknown'), runs: 1, hasOtherNode: true }
+const DIED = { error: error('PEER_DOWN', 'unknown'), hasOtherNode: true }
 const CLOSES = { error: error('CLOSED', 'not-sent'), isAnswer: true }
 const FULL = { error: error('OVERLOADED', 'rejected') }
 const NO_VERB = { error: error('UNKNOWN_VERB', 'rejected'), isAnswer: true, isStarting: true }
@@ -40,7 +41,12 @@ for (const [title, request, failed, pauseMs] of [
   ],
   ['a request that may have run is not repeated', {}, DIED, undefined],
   ['an idempotent request that may have run is repeated', IDEMPOTENT, DIED, 0],
-  ['an idempotent request is not repeated after 4 runs', IDEMPOTENT, { ...DIED, runs: 4 }, undefined],
+  [
+    'an idempotent request is not repeated after its runs',
+    IDEMPOTENT,
+    { ...DIED, hasRunsLeft: false },
+    undefined,
+  ],
   ['a request waits for the restart of a closing node', {}, CLOSES, 100],
   ['the backoff for a restart is capped at 400 ms', {}, { ...CLOSES, pauses: 5 }, 400],
   ['no retry if the backoff would reach the deadline', {}, { ...CLOSES, leftMs: 100 }, undefined],
