@@ -29,7 +29,7 @@ spec:
       labels: { app: runners, mesh: farm }
       annotations: { prometheus.io/scrape: 'true', prometheus.io/port: '9464' }
     spec:
-      terminationGracePeriodSeconds: 45 # longer than --drain; long jobs need a longer one only at workers
+      terminationGracePeriodSeconds: 45 # longer than the drain; long jobs need a longer one only at workers
       automountServiceAccountToken: false
       topologySpreadConstraints: # prefer different machines, so that one pod survives the loss of a machine
         - maxSkew: 1
@@ -57,7 +57,6 @@ spec:
             # Remove the next line for the first start. Then restore it, with the id from zmqnet status.
             - --store-id=STORE_ID
             - --jobs
-            - --drain=20s
           env:
             - { name: ZMQNET_INVITE, value: /etc/zmqnet/invite }
             - { name: ZMQNET_STATE_DIR, value: /var/lib/zmqnet }

@@ -4,7 +4,7 @@ import { createNode } from 'zmqnet'
 const node = await createNode({ invite: 'pm2.invite' })
 node.handle('square', async (number) => number ** 2)
 process.once('SIGINT', async () => {
-  await node.close({ drain: 20_000 })
+  await node.close()
   process.exit(0)
 })
 await node.ready()

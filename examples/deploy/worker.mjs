@@ -10,7 +10,7 @@ const node = await createNode({
   name: 'worker-*', // each process gets a unique suffix
   bind: BIND,
   seeds: SEEDS?.split(','), // by default, those in the invitation
-  closeOnSignals: { drain: 20_000 }, // accepted work may take 20 s
+  closeOnSignals: true, // accepted work may take 20 s
 })
 node.handle('square', async (number) => {
   await sleep(20) // the work

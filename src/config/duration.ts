@@ -7,6 +7,9 @@
 
 import { found } from '../base/found.ts'
 
+/** Above the default deadline of a call, and below the 30 s that Kubernetes allows after SIGTERM. */
+export const DEFAULT_DRAIN_MS = 20_000
+
 const UNITS_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 } as const
 type Unit = keyof typeof UNITS_MS
 

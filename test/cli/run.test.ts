@@ -133,6 +133,8 @@ test('send -n waits for a node that has just left and may return, but exits with
         status: async () => ({
           name: 'alpha',
           peers: ++asked < 3 ? [] : [{ name: 'bravo', address: 'b:1' }],
+          seeds: [],
+          introduced: [],
         }),
         call: async () => ({ returning: ['bravo'] }),
         message: async () => messageResult(),

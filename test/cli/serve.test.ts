@@ -50,7 +50,7 @@ test('serve prints its listening address, and exits with 0 when the uptime (-u) 
   t.is(exitCode, 0)
   t.is(out, 'alpha listens on 127.0.0.1:3001\n')
   t.is(io.sleeps[0], 10_000)
-  t.deepEqual(closed, [{ drain: 1000 }])
+  t.deepEqual(closed, [{ drain: 20_000 }])
 })
 
 test('serve prints no listening line to stdout on a terminal', async (t) => {
@@ -268,7 +268,10 @@ test('serve -u accepts an uptime beyond the maximum delay of setTimeout', async 
 test("serve --load stops the node even if the module's function never resolves", async (t) => {
   const path = join(await makeFolder(t), 'app.mjs')
   await writeFile(path, 'export default () => new Promise(() => {})')
-  t.like(await serve(['-n', 'alpha', '-u', '1s', '--load', path]), { exitCode: 0, closed: [{ drain: 1000 }] })
+  t.like(await serve(['-n', 'alpha', '-u', '1s', '--load', path]), {
+    exitCode: 0,
+    closed: [{ drain: 20_000 }],
+  })
 })
 
 test('serve accepts -c as an alias of -p for the peers file', async (t) => {

@@ -54,7 +54,7 @@ test('E4: when the drain expires, an idempotent call reruns elsewhere, messages 
     sim.node(name).subscribe('x', () => sim.sleep(writeMs, name), { onGap: (gap) => gaps.push(gap) }),
   )
   for (let value = 0; value < 5; value += 1) await sim.settle(web.publish('x', value, { until: 'all' }))
-  await sim.stop(name)
+  await sim.stop(name, { drain: 1000 })
   t.is(await sim.settle(job), 'done')
   t.like(gaps, [{ first: 4, last: 5, reason: 'closed' }])
   t.regex(sim.trace.join(), /Messages on topics.*cut off: 2.*Handlers.*cut off: 1/)

@@ -47,7 +47,7 @@ for (const [how, line, cause] of [
     const { pid } = JSON.parse(eventsIn(folder).split('\n')[0])
     process.kill(pid, 'SIGHUP')
     if (cause === 'SIGTERM') {
-      t.like(await mesh.run(['send', '-n', 'alpha', 'still there?']), { code: 0 })
+      t.like(await mesh.run(['ping', '-n', 'alpha', '-c', '1']), { code: 0 })
       process.kill(pid, 'SIGTERM')
     }
     await terminal.ended()
@@ -80,7 +80,7 @@ test.serial(
     await alpha.until(hasEvent('listening'), 'listening')
     const text = 'long '.repeat(100).trim()
     // The delay outlasts the first reload of the file.
-    t.like(await start(`send --strict --delay 500ms -n alpha ${text}`).ended(), { code: 0 })
+    t.like(await start(`send --strict --delay 500ms --timeout 10s -n alpha ${text}`).ended(), { code: 0 })
     const { out, err } = await alpha.end('SIGTERM')
     t.regex(out, new RegExp(`^\\{"event":"message","from":"client-\\w+","text":"${text}"\\}$`, 'm'))
     t.is(err, '')

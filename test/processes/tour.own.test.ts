@@ -147,6 +147,7 @@ test.serial('an invited client reaches a secure node', async (t) => {
   await writeFile(join(cwd, 'ann.invite'), await run('keys invite ann --client --allow message'))
   const hub = start(t, ['serve', '--invite', 'hub.invite', '--json'], { cwd })
   await hub.until(hasEvent('listening'), 'listening of hub')
-  await run('send --invite ann.invite classified')
+  // A seed that has just started waits for its members, and then knows that it has none.
+  await run('send --invite ann.invite --timeout 10s classified')
   await hub.until((out) => out.includes('classified'), 'text')
 })

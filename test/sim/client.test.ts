@@ -45,7 +45,7 @@ test("a client's call fails with REJECTED while its node closes, and with NOT_SE
     .node('alpha')
     .call('wait', 1, { to: 'alpha' })
     .catch(() => {})
-  void sim.node('alpha').close()
+  void sim.node('alpha').close({ drain: 1000 })
   const client = await sim.client('alpha')
   t.like(await sim.settle(errorOf(t, client.call('x', 1, { to: 'alpha' }))), {
     code: 'REJECTED',

@@ -111,18 +111,18 @@ const WAITERS: Record<string, (node: Node) => (() => boolean) | Promise<() => bo
 // biome-ignore format: a table
 const ENDS: Record<string, readonly number[]> = {
   //                     ready  name client publish close group   call store  mqtt socketIo    yjs readyz
-  'no seed, no list':   [    0,    0,  5000,      0,    0,   30,  1000,   12, 3000,       0,     0,     0],
-  'alone in its list':  [    0,    0,  5000,      0,    0,   30,  1000,   12,    0,       0,     0,     0],
-  'its own seed':       [  240,  240,  5000,    240,  240,  250,  1000,  317, 3000,     250,   240,   240],
-  'on one machine':     [  240,  240,  5000,    240,  240,  250,  1000,  317, 3000,     250,   240,   240],
+  'no seed, no list':   [    0,    0,  5000,   4000, 4000,   30,  1000,   12, 3000,       0,     0,     0],
+  'alone in its list':  [    0,    0,  5000,   4000, 4000,   30,  1000,   12,    0,       0,     0,     0],
+  'its own seed':       [  240,  240,  5000,   4000, 4000,  250,  1000,  317, 3000,     250,   240,   240],
+  'on one machine':     [  240,  240,  5000,   4000, 4000,  250,  1000,  317, 3000,     250,   240,   240],
   'dead seed':          [NEVER,   85,  5000,   2000, 7500, 2000, 10000,  157, 3000,   10000, NEVER, NEVER],
   'silent seed':        [NEVER, 2000,  5000,   2000, 7500, 2010, 10000, 1117, 3000,   10000, NEVER, NEVER],
-  'live seed':          [  820,  240,   740,    820,  900, 1070,  1000,  917,  740,     750,   735,   240],
-  'live + silent seed': [  820,  240,  2010,   2080, 2080, 2090,  3000, 1117, 2010,    2050,  2000,   240],
-  'slow member':        [ 2500,  240,  2000,   2500, 2500, 2750,  2000, 1117, 2000,    2000,  1995,   240],
+  'live seed':          [  820,  240,   740,    820,  680, 1070,  1000,  917,  740,     750,   735,   240],
+  'live + silent seed': [  820,  240,  2010,   2080,  680, 2090,  3000, 1117, 2010,    2050,  2000,   240],
+  'slow member':        [ 2500,  240,  2000,   2500,  680, 2750,  2000, 1117, 2000,    2000,  1995,   240],
   'all listed up':      [  320,  240,     0,    320,  400,  570,  1000,   12,  240,     250,   240,   240],
-  'one listed down':    [NEVER,  240,     0,   2080, 2080, 2080, 10000,   12,  240,   10000,   240,   240],
-  'all listed down':    [NEVER,   85,     0,   2000, 7500, 2000, 10000,   12, 3000,   10000, 10000, NEVER],
+  'one listed down':    [NEVER,  240,     0,   2080,  680, 2080, 10000,   12,  240,   10000,   240,   240],
+  'all listed down':    [NEVER,   85,     0,   2000, 2000, 2000, 10000,   12, 3000,   10000, 10000, NEVER],
 }
 
 function settled(promise: Promise<unknown> | undefined): () => boolean {

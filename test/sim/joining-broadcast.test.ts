@@ -91,10 +91,11 @@ test('an unresponsive seed delays a broadcast by half of its deadline, but no lo
   t.like(await sim.settle(script.broadcast('clear')), { ok: true, ms: 10 })
 })
 
-test('a peer in the peers file that never connects back delays only the first broadcast', async (t) => {
+test('a peer in the peers file that never connects back delays only the broadcasts of the first 4 s', async (t) => {
   await using sim = await start({ ...listed('web2'), advertise: [addressOf('off')] })
   const script = await sim.add('script')
   t.like(await sim.settle(script.broadcast('clear')), { ok: true, ms: 1000 })
+  await sim.run(3000)
   t.like(await sim.settle(script.broadcast('clear')), { ok: true, ms: 10 })
 })
 
@@ -120,9 +121,11 @@ test("an established member's broadcast does not wait for a new node that it can
   t.like(await sim.settle(sim.node('web3').broadcast('clear')), { ok: true, expected: 2, ms: 10 })
 })
 
-test('a broadcast of a node without seeds or peers returns ok: true immediately', async (t) => {
+test('a broadcast of a node without seeds or peers returns ok: true immediately after its first 4 s', async (t) => {
   await using sim = await start(seeds())
-  const result = await (await sim.add('script')).broadcast('clear')
+  const script = await sim.add('script')
+  await sim.run(4000)
+  const result = await sim.settle(script.broadcast('clear'))
   t.deepEqual(result, { ok: true, expected: 0, acked: [], missing: [], ms: 0 })
 })
 
@@ -152,6 +155,7 @@ test('broadcast() and client.message() return ok: false and name the seed when i
   await using sim = await start(seeds('off'))
   const script = await sim.add('script')
   const client = await sim.client('script')
+  await sim.run(4000)
   for (const sending of [script.broadcast('clear'), client.message('hello')]) {
     const { ok, problem, ms } = await sim.settle(sending)
     t.false(ok)
@@ -182,7 +186,7 @@ test('a broadcast of the first of two seed nodes returns ok: true while the othe
   await using sim = await simulate({ seed: 1, nodes: ['a', 'b'], seeds: ['a', 'b'] })
   for (const name of ['a', 'b']) sim.crash(name)
   await sim.restart('a')
-  for (const ms of [0, 120_000]) {
+  for (const ms of [4000, 120_000]) {
     await sim.run(ms)
     t.like(await sim.settle(sim.node('a').broadcast('x')), { ok: true, expected: 0, problem: undefined })
   }

@@ -60,7 +60,7 @@ async function stopUnderLoad(seed: number, comesBack: boolean, workMs: number) {
   }
   const lanes = Promise.all(Array.from({ length: LANES }, (_, index) => lane(index)))
   sim.after(500, async () => {
-    await sim.stop('worker')
+    await sim.stop('worker', { drain: 1000 })
     if (comesBack) sim.after(300, () => sim.launch('worker'))
   })
   sim.after(2500, () => {

@@ -5,6 +5,7 @@
 
 import type { IntroducedPeers } from './introductions.ts'
 import type { MemberListSync } from './list-sync.ts'
+import type { NodeMetadata } from './metadata.ts'
 import type { Seed, SeedDialer } from './seed-dialer.ts'
 
 export type DiscoveryState =
@@ -24,7 +25,7 @@ export interface DiscoverySettings {
 
 interface DiscoveryDeps {
   readonly known: {
-    readonly self: { readonly name: string }
+    readonly self: Pick<NodeMetadata, 'name' | 'unsettled'>
     readonly members: ReadonlyMap<string, { readonly name: string; readonly isListed: boolean }>
     readonly isAlone: boolean
   }
@@ -35,6 +36,8 @@ interface DiscoveryDeps {
 }
 
 export class DiscoveryStateTracker {
+  /** True once a settled member has reported its members. */
+  knowsSettledList = false
   readonly #settings: DiscoverySettings
   readonly #deps: DiscoveryDeps
   #knowsList = false
@@ -66,6 +69,16 @@ export class DiscoveryStateTracker {
   get hasJoined(): boolean {
     this.noteProgress()
     return this.#hasJoined
+  }
+
+  /** False while members may exist that this new node has not heard of (M11). */
+  get isSettled(): boolean {
+    return this.#deps.known.self.unsettled !== true
+  }
+
+  /** True once a settled member has reported its members, and each of them was tried. */
+  get hasTriedSettledList(): boolean {
+    return this.knowsSettledList && this.#deps.introductions.areTried
   }
 
   /** Called before each input that can move the state backward. */
@@ -118,8 +131,9 @@ export class DiscoveryStateTracker {
   }
 
   /** Called when a member sends its complete list, or a hash equal to this node's. */
-  heardList(): void {
+  heardList(sender: NodeMetadata | undefined): void {
     this.#knowsList = true
+    this.knowsSettledList ||= sender !== undefined && sender.unsettled !== true
   }
 
   /**

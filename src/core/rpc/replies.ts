@@ -13,6 +13,7 @@ export interface HeldReply {
   readonly answer: Answer
   /** When the caller stops waiting for the reply. */
   readonly deadlineAt: number
+  readonly verb: string
 }
 
 export class ReplyCache {
@@ -48,9 +49,9 @@ export class ReplyCache {
     return this.#waiting.items + this.#kept.items
   }
 
-  /** True if the caller may still be waiting for a reply that was sent. */
-  isAwaited(now: number): boolean {
-    return this.#sent.first(({ deadlineAt }) => deadlineAt > now) !== undefined
+  /** True if the caller may still be waiting for a reply that was sent, and whose verb `counts`. */
+  isAwaited(now: number, counts: (verb: string) => boolean): boolean {
+    return this.#sent.first(({ deadlineAt, verb }) => deadlineAt > now && counts(verb)) !== undefined
   }
 
   isWaiting(sequence: number): boolean {

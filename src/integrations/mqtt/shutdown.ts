@@ -17,8 +17,6 @@ const CHECK_MS = 2
 const WITHDRAW_TIMEOUT_MS = 2000
 /** Maximum handovers to one successor that fail without moving a session. */
 const MAX_FAILURES = 3
-/** The other state of a closing node waits at most this long behind the sessions. */
-const CHECKPOINT_MS = 1000
 
 export interface ShutdownDeps {
   readonly host: Host<'loop' | 'shutdown'>
@@ -48,15 +46,11 @@ export class EndpointShutdown {
   }
 
   #handOver(isDue: (device: DeviceConnection, successor: Successor) => boolean): Promise<void> | undefined {
-    const { host, broker } = this.#deps
-    const staying = broker.presence.takeover
+    const staying = this.#deps.broker.presence.takeover
       .endpoints()
       .filter(({ announced }) => announced[CLOSING] !== true)
     if (staying.length === 0 || this.#users().size === 0) return undefined
-    const cancel = host.after(CHECKPOINT_MS, () => {
-      if (host.isClosing) for (const checkpoint of host.handovers.checkpoints.splice(0)) checkpoint()
-    })
-    return this.#trySuccessors(new Set(staying.map(({ name }) => name)), isDue).finally(cancel)
+    return this.#trySuccessors(new Set(staying.map(({ name }) => name)), isDue)
   }
 
   async #trySuccessors(

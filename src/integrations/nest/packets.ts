@@ -17,9 +17,6 @@ export const NEST_ERROR = 'NEST_ERROR'
  */
 export const VALUES = 'zmqnet.values'
 
-/** Default drain timeout of a closing application. Kubernetes kills a process 30 s after SIGTERM. */
-export const DRAIN_MS = 20_000
-
 /** Throws if the pattern has a NATS wildcard, which would silently match only itself. */
 export function checkLiteral(pattern: string, warn: (text: string) => void): void {
   if (/(^|\/)[+#](\/|$)/.test(pattern))

@@ -5,9 +5,9 @@
  */
 
 import type { Client, Node } from '../../assembly.ts'
+import { DEFAULT_DRAIN_MS } from '../../config/duration.ts'
 import { until } from '../../node/facades/async.ts'
 import { hostOf } from '../../node/host.ts'
-import { DRAIN_MS } from './packets.ts'
 
 /** The nodes and clients that an owner must still close, each with the owners that have not released it. */
 const owned = new WeakMap<Node | Client, Set<Owner>>()
@@ -22,7 +22,7 @@ export interface Owner {
   release(): Promise<void>
 }
 
-export function own(node: Node | Client, drain = DRAIN_MS): Owner {
+export function own(node: Node | Client, drain = DEFAULT_DRAIN_MS): Owner {
   const owners = owned.get(node) ?? new Set()
   const owner: Owner = {
     isInApplication: false,
@@ -38,7 +38,7 @@ export function own(node: Node | Client, drain = DRAIN_MS): Owner {
 }
 
 /** Resolves when the handlers have finished. Owners can then use the node for up to one more `drain`. */
-export function closeForServer(node: Node, drain = DRAIN_MS): Promise<void> {
+export function closeForServer(node: Node, drain = DEFAULT_DRAIN_MS): Promise<void> {
   const host = hostOf(node)
   return new Promise((resolve, reject) => {
     const handOver = async (): Promise<void> => {

@@ -6,7 +6,7 @@
 
 import type { RunningBroadcast } from '../../core/broadcasts.ts'
 import { until } from '../async/waiting.ts'
-import { describeSearch } from '../report/search.ts'
+import { describeLoneStart, describeSearch } from '../report/search.ts'
 import type { CoreDriver } from '../runtime/driver.ts'
 
 /** Not every change of the discovery state emits an event. */
@@ -22,7 +22,8 @@ export class JoiningBroadcasts {
   }
 
   get isJoining(): boolean {
-    return this.#driver.core.mesh?.membership.discovery.hasJoined === false
+    const discovery = this.#driver.core.mesh?.membership.discovery
+    return discovery !== undefined && !(discovery.hasJoined && discovery.isSettled)
   }
 
   get size(): number {
@@ -48,7 +49,11 @@ export class JoiningBroadcasts {
 
   seal(running: RunningBroadcast): void {
     const { now, core } = this.#driver
-    if (this.#open.delete(running)) running.seal(now, this.isJoining ? describeSearch(core) : undefined)
+    if (!this.#open.delete(running)) return
+    const discovery = core.mesh?.membership.discovery
+    const search = discovery?.hasJoined === false ? describeSearch(core) : undefined
+    const mayBeSeed = discovery?.isSettled === false && running.broadcast.expected === 0
+    running.seal(now, search ?? (mayBeSeed ? describeLoneStart(core.self.name) : undefined))
   }
 
   sealAll(): void {
@@ -64,8 +69,8 @@ export class JoiningBroadcasts {
 
   #expectsMembers({ broadcast }: RunningBroadcast): boolean {
     const membership = this.#driver.core.mesh?.membership
-    if (membership === undefined || membership.discovery.hasJoined) return false
-    if (membership.discovery.state === 'meeting') return true
+    if (membership === undefined || !this.isJoining) return false
+    if (membership.discovery.state === 'meeting' || !membership.discovery.isSettled) return true
     // A listed peer starts the meeting when it dials back, and may then introduce unlisted members.
     const awaitsPeer = broadcast.awaitsReplies || broadcast.acked.length > 0
     return membership.isAlone && (awaitsPeer || !membership.discovery.hasLooked)

@@ -18,22 +18,26 @@ const SKIP_MS = 1000
 /** Only a backstop, because a call's deadline also runs while this process stands still. */
 const CALL_DEADLINE_MS = 600_000
 const CHECK_MS = 100
+/** A supervisor may kill a node whose drain takes long, so it hands over what it has after this time. */
+const CHECKPOINT_MS = 250
 
 interface Deps extends Pick<Node, 'on' | 'peers'>, Pick<CallOperations, 'call'> {
   readonly awake: AwakeClock
   readonly closeSignal: AbortSignal
   peer(name: string): PeerView | undefined
+  after(ms: number, run: () => void): () => void
 }
 
 export class HandoverMonitor implements ShutdownHooks {
   /** When any successor last confirmed a page. All times here are on the awake clock. */
   progressAt = Number.NEGATIVE_INFINITY
-  /** Run by a handover that takes long, so that the state of other features does not wait behind it. */
+  /** Each hands over a feature's state as it is, if the shutdown has to wait for work. */
   readonly checkpoints: (() => unknown)[] = []
   readonly #deps: Deps
   readonly #members = new Map<string, { confirmedAt: number; skipsUntil: number }>()
   readonly #calls = new Set<AbortController>()
   #closingSince: number | undefined
+  #cancelCheckpoints: (() => void) | undefined
 
   constructor(deps: Deps) {
     this.#deps = deps
@@ -44,6 +48,14 @@ export class HandoverMonitor implements ShutdownHooks {
 
   stop(): void {
     this.#closingSince = this.#deps.awake.now
+    this.#cancelCheckpoints = this.#deps.after(CHECKPOINT_MS, () => {
+      for (const checkpoint of this.checkpoints) checkpoint()
+    })
+  }
+
+  /** The last handovers begin now. */
+  deliver(): undefined {
+    this.#cancelCheckpoints?.()
   }
 
   isHandingOver(): boolean {

@@ -136,8 +136,8 @@ export class LocalMetadata {
       ...change,
     }
     try {
-      // Check with the largest revision, because higher numbers take more bytes.
-      encodeMetadata({ ...metadata, revision: Number.MAX_SAFE_INTEGER })
+      // Check with the fields of the core at their largest.
+      encodeMetadata({ ...metadata, revision: Number.MAX_SAFE_INTEGER, unsettled: true })
     } catch (error) {
       const refusal = invalid((error as Error).message, error)
       throw (error as Error).name === 'RangeError' ? metadataFull(refusal) : refusal

@@ -55,6 +55,17 @@ async function withPortChoice({ settings, world }: NodeDeps): Promise<string> {
   return bind.slice(0, -PORT_RANGE.length) + [...ports, `${from}-${last}`].join()
 }
 
+/**
+ * True if the node finds all members by itself: in a peers file that lists it, or by a search. Others learn
+ * them from a member, and one with a fixed address may be a restarted seed that the members must find (M11).
+ */
+export function startsSettled(settings: NodeDeps['settings'], listed: readonly { name: string }[]): boolean {
+  const { name, bind, seeds = [], isOnOneMachine } = settings
+  if (listed.length > 1 && listed.some((peer) => peer.name === name)) return true
+  const hasFixedAddress = !bind.endsWith(PORT_RANGE) && !/^tcp:.*:[0*]$/.test(bind)
+  return !hasFixedAddress && (isOnOneMachine === true || seeds.length + listed.length === 0)
+}
+
 export function joinLan(
   deps: NodeDeps,
   metadata: LocalMetadata,

@@ -18,6 +18,10 @@ export function describeSearch({ mesh, self }: ProtocolCore): string | undefined
   return describeUnreached(self.name, `the seed ${addressOf(seed.address)}`, seed.problem)
 }
 
+export function describeLoneStart(self: string): string {
+  return `"${self}" has just started, and the members of its mesh may not have found it yet; try again`
+}
+
 export function describeUnreached(self: string, target: string, problem = ''): string {
   const remedy = 'check that address, and that its node runs'
   return `"${self}" has not reached its mesh at ${target} (${problem || 'no answer'}); ${remedy}`

@@ -120,7 +120,7 @@ test.serial(
   'examples/client.py prints clear errors for a refusal, a missing worker and a timeout',
   async (t) => {
     if (skipsWithout(t, 'python3', 'pyzmq')) return
-    const { alpha } = await startMesh(t, ['alpha'])
+    const { alpha } = await startMesh(t, ['alpha', 'bravo'])
     const { start, folder } = await terminalFor(t, [])
     const address = `tcp://${alpha.address}`
     // A node does not answer a REQ socket.

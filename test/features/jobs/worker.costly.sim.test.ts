@@ -86,7 +86,7 @@ test("W10: a job's call to its closing runner waits for the restart of that memb
   })
   void start('a')
   await sim.run(100)
-  await sim.stop('first')
+  await sim.stop('first', { drain: 1000 })
   await sim.restart('first')
   sim.node('first').handle('price', () => 7)
   await sim.run(3000)

@@ -31,7 +31,7 @@ async function msToStop(sim, options) {
 
 test('E7: a closing node hands over all retained values on a slow link, however long it takes, and warns once', async (t) => {
   await using sim = await withValues(['new'], 500, { bytesPerSecond: 200_000 })
-  t.true((await msToStop(sim)) > 17_000)
+  t.true((await msToStop(sim, { drain: 1000 })) > 17_000)
   t.is(await valuesAt(sim, 'new'), 500)
   t.is(warningsOf(sim, /still handing over/).length, 1)
 })
@@ -58,7 +58,7 @@ test('E7: all handovers together wait 15 s for blocked members, then log the num
   await sim.run(2000)
   for (const name of ['a', 'b', 'c']) sim.stall(name, 60_000)
   await sim.settle(sim.node('old').publish('orders', 1))
-  const ms = await msToStop(sim)
+  const ms = await msToStop(sim, { drain: 1000 })
   t.true(ms >= 15_000 && ms <= 19_000, `${ms} ms`)
   t.is(warningsOf(sim, /Retained values .*: 5;/).length, 1)
 })

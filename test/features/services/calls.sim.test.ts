@@ -192,7 +192,7 @@ test('V3: a queued call fails with OVERLOADED at its deadline, ABORTED on its si
   t.regex(await sim.settle(aborted), /^ABORTED not-sent/)
   const waiting = fateOf(alpha.call('work', 4))
   await sim.run(100)
-  await sim.settle(alpha.close())
+  await sim.settle(alpha.close({ drain: 1000 }))
   t.regex(await sim.settle(waiting), /^CLOSED not-sent/)
   t.regex(await sim.settle(endless), /^CLOSED unknown/)
 })

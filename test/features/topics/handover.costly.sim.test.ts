@@ -167,14 +167,14 @@ test('T22: messages that expired or were evicted around a handover are a gap wit
 })
 
 for (const fault of ['stall', 'pause']) {
-  test(`T21: the handover fits into the default drain during a ${fault} of the oldest seed`, async (t) => {
+  test(`T21: the handover takes about a second during a ${fault} of the oldest seed`, async (t) => {
     for (const hasMet of [false, true]) {
       const { sim, got, start, script, warnings } = await scene(t, { hubs: ['hub', 'second'] })
       sim.pause('reader')
       await sim.run(3000)
       if (hasMet) await start('script').then(() => sim.run(500))
       sim[fault]('hub', 5000)
-      t.true((await script([1])) <= 1010)
+      t.true((await script([1])) <= 1200)
       sim.crash('hub')
       sim.resume('reader')
       await sim.run(QUIET_MS)
@@ -214,7 +214,7 @@ test('T21: a short-lived handover receiver passes the messages on, or warns of t
     await script([1])
     t.deepEqual(warnings(), [])
     if (isSeedBack) await sim.run(5000)
-    await sim.stop('other')
+    await sim.stop('other', { drain: 1000 })
     sim.resume('reader')
     await sim.run(QUIET_MS)
     if (isSeedBack) t.deepEqual([got, warnings()], [[1], []])
@@ -252,7 +252,7 @@ test('T21: the only possible handover receiver gets the whole drain time to answ
 })
 
 /** "script" closes beside a handler that never ends, and "hub" stalls when it is asked for `verb`. */
-async function closeAfterUsedDrain(t, { verb, stallMs, drain }) {
+async function closeAfterUsedDrain(t, { verb, stallMs, drain = 1000 }) {
   const { sim, got, start, script, warnings } = await scene(t)
   sim.pause('reader')
   await sim.run(3000)
@@ -266,7 +266,10 @@ async function closeAfterUsedDrain(t, { verb, stallMs, drain }) {
   await sim.run(SOON_MS)
   const host = hostOf(sim.node('script'))
   const { call } = host
+  const drainEndsAt = sim.now + drain
   host.call = (asked, ...rest) => {
+    // The checkpoint fails, so that all depends on the last handover.
+    if (asked === OFFER && sim.now < drainEndsAt) return Promise.reject(new Error('lost'))
     if (asked === verb) sim.stall('hub', stallMs)
     return call(asked, ...rest)
   }
@@ -383,7 +386,7 @@ test('T3: a subscriber waits for a late handover receiver instead of reporting a
   reader.call = (verb, ...rest) =>
     verb === FETCH && rest[1].to === 'script' ? Promise.reject(new Error('lost')) : call(verb, ...rest)
   sim.partition(['hub'], ['reader'])
-  await script([1])
+  await script([1], { drain: 1000 })
   await sim.run(2000)
   sim.stall('reader', 12_000)
   await sim.run(13_000)

@@ -105,9 +105,9 @@ test.serial(
 )
 
 test.serial(
-  "after the caller times out, a handler's Observable is unsubscribed after 60 s or the drain",
+  "after the caller times out, a handler's Observable is unsubscribed after 60 s, or 1 s into a shutdown",
   async (t) => {
-    const { sim, web, serve, last, logged, settled } = await scene(t)
+    const { sim, web, serve, last, logged } = await scene(t)
     const steps = []
     const step = (name) => () => void steps.push(name)
     const debitMs = 5000
@@ -123,9 +123,9 @@ test.serial(
     t.deepEqual(steps, ['credit', 'cut'])
     await last(proxy.send('hang', 0))
     const closed = app.close()
-    await sim.run(19_000)
+    await sim.run(800)
     t.is(steps.length, 2)
-    await settled(closed)
+    await sim.settle(closed, 1000)
     t.deepEqual(steps, ['credit', 'cut', 'cut'])
     t.regex(
       logged.join('\n'),

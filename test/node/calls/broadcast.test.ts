@@ -233,7 +233,7 @@ test('aborting a call also aborts the handlers of a broadcast that its handler s
   t.is(await aborted.promise, 'ABORTED')
 })
 
-test('a broadcast from a node without peers succeeds immediately with no replies', async (t) => {
-  const { alpha } = await startMesh(t, ['alpha'])
+test('a broadcast from a node without peers or a fixed port succeeds immediately with no replies', async (t) => {
+  const alpha = await startNode(t, { name: 'alpha', bind: '127.0.0.1:0', seeds: [] })
   t.deepEqual(await alpha.broadcast('who'), { ok: true, expected: 0, acked: [], missing: [], ms: 0 })
 })

@@ -77,6 +77,7 @@ export function openSubscription(
     parksFeeds: endpoint === undefined,
     outlastsStop: endpoint?.outlastsStop === true,
     isUnread: onMessage === undefined ? () => !messages.hasBegun : client?.isUnread,
+    isStepped: () => onMessage === undefined && messages.isStepped,
     isGone: client?.isGone,
     precedesCalls: onMessage !== undefined && client === undefined && endpoint === undefined,
     sharesBodies: client !== undefined,

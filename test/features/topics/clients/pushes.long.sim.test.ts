@@ -73,6 +73,7 @@ test("U13: a client's subscription survives a 50 s partition that starts late in
 test("U13: a closing node gets its client's acknowledgment of pushed messages, and stops within 1 s", async (t) => {
   await using sim = await simulate({ nodes: ['alpha'], seed: 1 })
   const { values } = await subscribed(sim)
+  await sim.run(4000)
   await sim.node('alpha').publish('x', 1)
   await sim.run(100)
   const startedAt = sim.now

@@ -90,7 +90,7 @@ test('G11: the last worker runs the backlog until its drain ends, and reports th
   const { sim, join, publish, runs, gaps } = await scene(t, ['a'])
   await join('a', { ms: 100 })
   await publish(30)
-  await sim.stop('a')
+  await sim.stop('a', { drain: 1000 })
   t.true(runs.length >= 9)
   t.is(gaps.length, 1)
   t.like(gaps[0], { reason: 'closed', last: 30 })
