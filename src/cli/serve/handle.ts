@@ -34,6 +34,7 @@ export const options = {
   topic: { ...TEXT, describe: 'In place of VERB: handle messages on these topics, as a worker of --group' },
   'order-by': orderBy,
   prefetch: { ...COUNT, describe: 'In the group, take up to so many quick messages beyond --concurrency' },
+  attempts: { ...COUNT, describe: 'In the group, run a message that fails up to so many times (default 6)' },
   ...serve.nodeOptions,
   group: { ...TEXTS, describe: 'The group of --topic, and of each --keep-for' },
   // External handlers often take seconds. Kubernetes kills a process 30 s after SIGTERM.
@@ -66,15 +67,18 @@ export async function run(context: HandleContext): Promise<number> {
 
 /** Returns the verb or group to handle, and the command with its arguments. */
 function sourceOf({ values, words }: HandleContext): [string | GroupSource, readonly string[]] {
-  const { topic, group: [group, second] = [], 'order-by': orderBy, prefetch } = values
+  const { topic, group: [group, second] = [], 'order-by': orderBy, prefetch, attempts } = values
   if (topic !== undefined) {
     if (group !== undefined && second === undefined)
-      return [{ topic, group, ...withoutUndefined({ orderBy, prefetch }) }, words]
+      return [{ topic, group, ...withoutUndefined({ orderBy, prefetch, attempts }) }, words]
     throw new UsageError('--topic needs one --group, such as --group mail')
   }
-  if ((orderBy ?? prefetch) !== undefined || (group !== undefined && values['keep-for'] === undefined))
+  if (
+    (orderBy ?? prefetch ?? attempts) !== undefined ||
+    (group !== undefined && values['keep-for'] === undefined)
+  )
     throw new UsageError(
-      "--group, --order-by and --prefetch need a filter in place of VERB, such as --topic 'orders/+'",
+      "--group, --order-by, --prefetch and --attempts need a filter in place of VERB, as --topic 'orders/+'",
     )
   if (words[0] === undefined) throw new UsageError('Missing argument: VERB')
   return [words[0], words.slice(1)]

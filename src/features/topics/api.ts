@@ -37,7 +37,7 @@ export interface About {
   readonly replayed?: true
 }
 
-/** The metadata of a message in a group. `signal` and `repeated` are not enumerable. */
+/** The metadata of a message in a group. `signal`, `repeated` and `attempt` are not enumerable. */
 export interface GroupAbout extends About {
   /**
    * Aborts when the message is taken from this handler: the `drain` has ended, or another worker has received
@@ -46,6 +46,16 @@ export interface GroupAbout extends About {
   readonly signal: AbortSignal
   /** True if the message may have run before, even in part. Happens only after a failure or a cut-off. */
   readonly repeated: boolean
+  /** The number of this attempt, from 1. It rises each time that a handler has thrown. */
+  readonly attempt: number
+}
+
+/** @internal What an integration may set before its handler throws, at `Symbol.for('zmqnet.attempt')`. */
+export interface AttemptState {
+  /** True if a further attempt cannot succeed. */
+  isFinal: boolean
+  /** The numbers of the handler's parts that have succeeded. The next attempt gets them. */
+  passed: readonly number[]
 }
 
 /** A message, as yielded by `for await`. */
@@ -99,7 +109,12 @@ export interface GroupOptions<Value = BodyValue> extends ReadOptions {
    * group. The setting of the oldest worker applies. Default: no order.
    */
   readonly orderBy?: 'topic' | { readonly header: string }
-  /** Called when messages are missing or have failed. They count as done once its promise settles. */
+  /**
+   * How often a message runs while its handler throws, with pauses of 1, 2, 4, 8 and then 16 s. An error with
+   * `data: { retry: false }` ends them. Up to 1,000. Default 6.
+   */
+  readonly attempts?: number
+  /** Called when messages are missing or have failed for good. They are done once its promise settles. */
   readonly onGap?: (gap: GroupGap<Value>) => unknown
   /** Leaves the group when aborted. */
   readonly signal?: AbortSignal
@@ -122,8 +137,8 @@ export interface TopicSubscription<Value = BodyValue, Message = Received<Value>>
 export interface PublishOptions {
   /**
    * Makes the message the retained value of its topic, which later subscribers can get. Publishing undefined
-   * clears it. A retained value has at most 4 MiB and no `expiry`. With `until: 'all'`, `publish` also waits
-   * until each reachable node with `persist` has written it to disk.
+   * clears it. A retained value has at most 4 MiB and no `expiry`. With `until`, `publish` also waits until a
+   * second member has it, and with `'all'` until each reachable node with `persist` has written it to disk.
    */
   readonly retain?: boolean
   /** Short strings that accompany the value. At most 4 KiB in total, names included. */
@@ -144,9 +159,11 @@ export interface PublishOptions {
   readonly until?: 'all' | 'majority' | number | { readonly group: string }
   /**
    * Which subscriber's handler a burst of messages waits for. `wait`: the slowest, so that no subscriber
-   * loses a message. `skip`: none. Default: the fastest.
+   * loses a message. `skip`: none. Default: the fastest, and each group with a worker whose buffers are full.
    */
   readonly whenSlow?: 'wait' | 'skip'
+  /** Ends a wait for room with ABORTED. The message is then not published. A retained value waits on. */
+  readonly signal?: AbortSignal
 }
 
 /** The state of a message when `publish` resolved. */
@@ -270,7 +287,7 @@ export interface TopicsBackend {
     onMessage: OnMessage | undefined,
     options: SubscribeOptions,
   ): Promise<TopicSubscription>
-  publish(topic: string, value: BodyValue, options: PublishOptions, maxWaitMs?: number): Promise<Published>
+  publish(topic: string, value: BodyValue, options: PublishOptions): Promise<Published>
   retained(
     topic: string,
   ): Promise<{ readonly body: Body; readonly from: string; readonly seq: number } | undefined>

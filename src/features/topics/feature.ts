@@ -73,11 +73,16 @@ export const topics: Feature = {
 
 const SUBSCRIBE_OPTIONS = new KnownOptionNames(
   'subscribe()',
-  'history retained as self onGap signal group concurrency prefetch orderBy',
+  'history retained as self onGap signal group concurrency prefetch orderBy attempts',
 )
-const PUBLISH_OPTIONS = new KnownOptionNames('publish()', 'headers retain keep expiry until whenSlow', {
-  inner: 'wait',
-})
+const GROUP_ONLY = '"attempts", "concurrency", "prefetch" and "orderBy"'
+const PUBLISH_OPTIONS = new KnownOptionNames(
+  'publish()',
+  'headers retain keep expiry until whenSlow signal',
+  {
+    inner: 'wait',
+  },
+)
 const KEEP_OPTIONS = new KnownOptionNames('keepFor()', 'keep persist group')
 const READ_OPTIONS = new KnownOptionNames('retained()', 'as')
 
@@ -89,12 +94,12 @@ function joinGroup(
   options: GroupOptions,
 ): Promise<GroupWorker> {
   const action = `subscribe to "${String(subscriber.filter)}"`
-  const { group, concurrency, prefetch, as, onGap, signal } = options
+  const { group, concurrency, prefetch, attempts, as, onGap, signal } = options
   checkGroup(action, subscriber.filter, group)
   const order = checkWorker(action, options, subscriber.onMessage !== undefined)
   return groups.subscribe({
     ...subscriber,
-    ...({ group, concurrency, prefetch, as, onGap, signal } as GroupOptions),
+    ...({ group, concurrency, prefetch, attempts, as, onGap, signal } as GroupOptions),
     order,
   })
 }
@@ -115,11 +120,11 @@ function methodsOf(backend: TopicsBackend, groups: AnyGroups, host: Pick<Host, '
       checkAs(options.as)
       const warning = foreignWildcardIn(String(filter))
       if (warning !== undefined) host.lost('foreign wildcard', warning)
-      const { group, concurrency, prefetch, orderBy } = options as Partial<GroupOptions>
+      const { group, concurrency, prefetch, orderBy, attempts } = options as Partial<GroupOptions>
       if (group !== undefined)
         return (await joinGroup(groups, { filter, onMessage }, options as never)).messages
-      if (concurrency !== undefined || prefetch !== undefined || orderBy !== undefined)
-        host.lost('no group', 'subscribe() ignores "concurrency", "prefetch" and "orderBy" without "group"')
+      if ((concurrency ?? prefetch ?? orderBy ?? attempts) !== undefined)
+        host.lost('no group', `subscribe() ignores ${GROUP_ONLY} without "group"`)
       const { history, retained, as, self, onGap, signal } = options
       return backend.subscribe(filter, onMessage, {
         history,

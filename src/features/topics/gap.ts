@@ -32,7 +32,7 @@ export interface GroupGap<Value = BodyValue> extends Omit<Gap, 'reason'> {
   readonly group: string
   /**
    * One of the reasons of a Gap, or:
-   * - `failed`: the handler threw, or three workers crashed while handling the message.
+   * - `failed`: the handler threw in its last attempt, or three workers crashed while handling the message.
    * - `group-lost`: all nodes that held the backlog crashed or were cut off. `from` detected the loss.
    */
   readonly reason: GapReason | 'failed' | 'group-lost'
@@ -50,10 +50,11 @@ export const REMEDIES: Readonly<Partial<Record<GapReason, string>>> = {
   interrupted: 'subscribe at a node instead of a client, or accept it with onGap',
 }
 
-/** Remedies for the gaps of a group. `failed` has none, because it is reported as a handler error. */
+/** Remedies for the gaps of a group. */
 export const GROUP_REMEDIES: Readonly<Partial<Record<GroupGap['reason'], string>>> = {
   ...REMEDIES,
-  slow: "add workers or slots, publish with whenSlow: 'wait', or accept it with onGap",
+  slow: 'keep a worker running, or accept it with onGap',
+  failed: 'mend the error that its handler has thrown, or collect such messages with onGap',
   closed: 'let a node keepFor() the group, give close() a longer "drain", or accept it with onGap',
   'group-lost': 'call keepFor({ group }) on a member that stays up, or accept it with onGap',
 }

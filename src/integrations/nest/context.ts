@@ -24,7 +24,7 @@ export class ZmqnetContext extends NatsContext {
     return this.#message.id
   }
 
-  /** Returns the attempt number of a job or call, starting at 1. Returns 2 for a redelivered event. */
+  /** Returns the attempt number of a job, call or event, from 1. At least 2 for a redelivered event. */
   getAttempt(): number {
     return this.#message.attempt
   }

@@ -1,6 +1,6 @@
 /**
  * Partitions the handlers of one event by group. Nest links all of them through `next`, and each handler
- * calls the next one, so each group needs a separate chain.
+ * calls the next one. They are unlinked, so that each has its own outcome.
  */
 
 import { isDeepStrictEqual } from 'node:util'
@@ -13,15 +13,14 @@ const DEFAULT_CONCURRENCY = 100
 /** The handlers that share one subscription. */
 export interface Chain {
   readonly pattern: string
-  readonly first: MessageHandler
-  last: MessageHandler
+  readonly handlers: MessageHandler[]
   /** Undefined with `group: false`. */
   readonly options: GroupOptions | undefined
 }
 
-type Defaults = Partial<Pick<GroupOptions, 'group' | 'concurrency' | 'prefetch'>>
+type Defaults = Partial<Pick<GroupOptions, 'group' | 'concurrency' | 'prefetch' | 'attempts'>>
 
-/** Relinks the handlers into one chain per group. Throws if the first handler has no group. */
+/** Returns one chain per group. Throws if the first handler has no group. */
 export function chainsOf(
   [pattern, head]: readonly [string, MessageHandler],
   server: Defaults,
@@ -38,18 +37,18 @@ export function chainsOf(
     const group = groupOf(handler) ?? groupOfHead
     const { concurrency = server.concurrency ?? DEFAULT_CONCURRENCY, orderBy } = handler.extras ?? {}
     const prefetch = handler.extras?.prefetch ?? server.prefetch ?? 0
-    const options = group === false ? undefined : { group, concurrency, prefetch, orderBy }
+    const attempts = handler.extras?.attempts ?? server.attempts
+    const options = group === false ? undefined : { group, concurrency, prefetch, orderBy, attempts }
     const chain = chains.get(group)
     if (chain === undefined) {
-      chains.set(group, { pattern, first: handler, last: handler, options })
+      chains.set(group, { pattern, handlers: [handler], options })
       continue
     }
-    chain.last.next = handler
-    chain.last = handler
+    chain.handlers.push(handler)
     if (!isDeepStrictEqual(options, chain.options))
       warn(
-        `The handlers of the event "${pattern}" in the group "${group}" differ in concurrency, prefetch or ` +
-          'orderBy, and those of the first apply; give them the same extras, or different groups',
+        `The handlers of the event "${pattern}" in the group "${group}" differ in attempts, concurrency, ` +
+          'prefetch or orderBy, and those of the first apply; give them the same extras, or different groups',
       )
   }
   return [...chains.values()]

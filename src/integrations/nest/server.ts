@@ -17,7 +17,13 @@ import {
 } from 'rxjs'
 import type { Node } from '../../assembly.ts'
 import { cannot, isMetadataFull } from '../../base/wording.ts'
-import type { About, GroupAbout, GroupGap, TopicSubscription } from '../../features/topics/api.ts'
+import type {
+  About,
+  AttemptState,
+  GroupAbout,
+  GroupGap,
+  TopicSubscription,
+} from '../../features/topics/api.ts'
 import type { BodyValue, HandlerContext } from '../../node/api/messages.ts'
 import { KnownOptionNames } from '../../node/facades/checks.ts'
 import { hostOf, type InnerContext } from '../../node/host.ts'
@@ -37,14 +43,16 @@ export interface ZmqnetServerOptions {
   readonly concurrency?: number
   /** Extra events per pattern to take from a backlog. A crash then redelivers more events. Default 0. */
   readonly prefetch?: number
-  /** Called when a group has missed events, or when an event handler has failed. */
+  /** How often an event runs while a handler fails. Only the handlers that failed run again. Default 6. */
+  readonly attempts?: number
+  /** Called when a group has missed events, or when an event has failed in its last attempt. */
   readonly onGap?: (gap: GroupGap) => unknown
   /** Milliseconds that running handlers get to finish when the application closes. Default 20000. */
   readonly drain?: number
 }
 
 /** @internal */
-export const SERVER_OPTIONS = 'group concurrency prefetch onGap drain'
+export const SERVER_OPTIONS = 'group concurrency prefetch attempts onGap drain'
 const OPTIONS = new KnownOptionNames('ZmqnetServer', SERVER_OPTIONS)
 /** The response of Nest's built-in transports when a handler's exception filter fails. */
 const UNKNOWN_ERROR = { status: 'error', message: 'Internal server error' }
@@ -142,20 +150,29 @@ export class ZmqnetServer extends Server implements CustomTransportStrategy {
     this.#node.handle(pattern, answer, concurrency === undefined ? {} : { concurrency })
   }
 
-  /** An event counts as handled when the Observable of its handlers completes. */
-  async #subscribe({ pattern, first, options }: Chain): Promise<TopicSubscription> {
+  /** An event counts as handled when the Observables of all its handlers have completed. */
+  async #subscribe({ pattern, handlers, options }: Chain): Promise<TopicSubscription> {
     const ended = this.#ended.signal
-    const onMessage = (body: BodyValue, about: About & Partial<GroupAbout>): Promise<unknown> => {
+    const onMessage = async (body: BodyValue, about: About & Partial<GroupAbout>): Promise<void> => {
       const context = new ZmqnetContext(pattern, {
         headers: about.headers,
         id: undefined,
-        attempt: about.repeated ? 2 : 1,
+        attempt: Math.max(about.attempt ?? 1, about.repeated ? 2 : 1),
         // A getter, because a group creates the signal lazily.
         get signal() {
           return about.signal ?? ended
         },
       })
-      return lastValueFrom(this.#run(first, body, context), { defaultValue: undefined })
+      const state: Pick<AttemptState, 'passed'> = Reflect.get(about, Symbol.for('zmqnet.attempt')) ?? {
+        passed: [],
+      }
+      const runs = handlers.map(async (handler, index) => {
+        if (state.passed.includes(index)) return
+        await lastValueFrom(this.#run(handler, body, context), { defaultValue: undefined })
+        state.passed = [...state.passed, index]
+      })
+      await Promise.allSettled(runs)
+      await Promise.all(runs)
     }
     if (options === undefined) return await this.#node.subscribe(topicOf(pattern), onMessage)
     const { onGap } = this.#options

@@ -29,7 +29,11 @@ const LOGGED = {
     await hub.publish('news', 1, { until: { group: 'mail' } })
   },
   'onGap of a group': async (party, hub, onGap) => {
-    await party.subscribe('news', () => Promise.reject(new Error('other')), { group: 'mail', onGap })
+    await party.subscribe('news', () => Promise.reject(new Error('other')), {
+      group: 'mail',
+      attempts: 1,
+      onGap,
+    })
     await hub.publish('news', 1, { until: { group: 'mail' } })
   },
 }

@@ -103,3 +103,21 @@ for (const [what, open] of Object.entries(OPEN))
       },
       PLAIN,
     )
+
+test('G19: an idle client that closes beside a blocked leader makes no message repeated', async (t) => {
+  await using sim = await simulate({ seed: 1, nodes: ['leader', 'hub'] })
+  const flags = []
+  const join = (party) =>
+    sim.settle(party.subscribe('t', (_, { repeated }) => void flags.push(repeated), { group: 'g' }))
+  sim.node('leader').keepFor('t', { group: 'g' })
+  await sim.run(2000)
+  const client = await sim.client('hub')
+  await join(client)
+  sim.stall('leader', 5000)
+  await sim.settle(sim.node('hub').publish('t', 1))
+  await sim.settle(client.close(), 6000)
+  await sim.run(6000)
+  await join(sim.node('hub'))
+  await sim.run(1000)
+  t.deepEqual(flags, [false])
+})

@@ -155,6 +155,26 @@ test.serial(
   },
 )
 
+test.serial(
+  'the retry of an event runs only its handlers that have failed, also at another replica',
+  async (t) => {
+    const { sim, serve, proxy } = await scene(t)
+    const heard = []
+    const handler = (name, failures) => [
+      EventPattern('changed'),
+      () => {
+        heard.push(name)
+        if (heard.filter((each) => each === name).length <= failures) throw new Error(`${name} is down`)
+      },
+    ]
+    const methods = { mail: handler('mail', 0), audit: handler('audit', 2), stock: handler('stock', 1) }
+    for (const name of ['one', 'two']) await serve(name, methods)
+    proxy.emit('changed', 1)
+    await sim.run(20_000)
+    t.deepEqual(heard.sort(), ['audit', 'audit', 'audit', 'mail', 'stock', 'stock'])
+  },
+)
+
 test.serial('a server does not start if the group of a second event handler cannot be joined', async (t) => {
   const long = (count, tag) => [...Array(count).keys()].map((index) => `${tag}${index}`.padEnd(200, 'x'))
   const cases = [

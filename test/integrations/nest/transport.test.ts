@@ -183,7 +183,7 @@ test.serial(
 )
 
 test.serial(
-  'ZmqnetClient passes on the options wait and whenSlow, and ZmqnetServer the option onGap',
+  'ZmqnetClient passes on the options wait and whenSlow, and ZmqnetServer attempts and onGap',
   async (t) => {
     const { alpha, bravo } = await startMesh(t, ['alpha', 'bravo'])
     const gaps = []
@@ -191,7 +191,7 @@ test.serial(
       fails: [EventPattern('fails'), () => throwError(() => new RpcException('no'))],
       tags: [MessagePattern('tags'), at(0, Ctx()), (context) => context.getHeaders().get('tag')],
     }
-    await serve(bravo, methods, { group: 'mail', onGap: (gap) => void gaps.push(gap.reason) })
+    await serve(bravo, methods, { group: 'mail', attempts: 1, onGap: (gap) => void gaps.push(gap.reason) })
     const given = []
     const spy = (name) => (subject, body, options) => {
       given.push(options.wait ?? options.whenSlow)

@@ -6,6 +6,7 @@ import { printable } from '../../../base/text.ts'
 import { cannot, checkInteger, unmet, validateGroupName } from '../../../node/facades/checks.ts'
 import { validateFilter } from '../../../node/facades/wire.ts'
 import type { GroupOptions, SubscribeOptions } from '../api.ts'
+import { DEFAULT_ATTEMPTS, MAX_ATTEMPTS } from './attempts.ts'
 
 export { validateGroupName }
 
@@ -43,6 +44,7 @@ export function checkWorker(
   if (self !== true) throw cannot(action, 'a group cannot leave out the messages of one node; remove "self"')
   checkInteger('concurrency', concurrency, [1, MAX_SLOTS], action)
   checkInteger('prefetch', prefetch, [0, MAX_SLOTS], action)
+  checkInteger('attempts', options.attempts ?? DEFAULT_ATTEMPTS, [1, MAX_ATTEMPTS], action)
   if (concurrency > 1 && !hasHandler)
     throw cannot(action, 'a loop takes one message at a time; give a handler, or leave out "concurrency"')
   if (orderBy === undefined || orderBy === 'topic') return orderBy ?? ''

@@ -73,7 +73,7 @@ export class ClientWorkerProxies {
       this.#detach(worker)
       throw error
     })
-    if (kind === 'leave' && reply !== undefined) this.#detach(worker)
+    if (kind === 'leave' && reply?.items.length === 0) this.#detach(worker)
     return reply === undefined ? null : Reply.encode(reply)
   }
 
@@ -120,7 +120,10 @@ export class ClientWorkerProxies {
 
   #reportFor(worker: string, kind: Report['kind']): void {
     const { group, last } = this.#proxies.get(worker) ?? {}
-    if (last) void group?.relay({ ...last, kind, running: [], done: [], failed: [] }).catch(() => {})
+    if (last)
+      void group
+        ?.relay({ ...last, kind, running: [], done: [], failed: [], again: undefined })
+        .catch(() => {})
   }
 }
 

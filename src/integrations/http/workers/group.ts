@@ -5,13 +5,18 @@
 
 import { createHash } from 'node:crypto'
 import type { Node } from '../../../assembly.ts'
-import type { GroupMember, GroupOptions, TopicsForEndpoints } from '../../../features/topics/api.ts'
+import type {
+  AttemptState,
+  GroupMember,
+  GroupOptions,
+  TopicsForEndpoints,
+} from '../../../features/topics/api.ts'
 import type { BodyValue } from '../../../node/api/messages.ts'
 import { HandlerRefusal } from '../../../node/facades/calls.ts'
 import type { InnerContext } from '../../../node/host.ts'
 
 /** Passed instead of a verb to make the worker consume messages in a subscription group. */
-export interface GroupSource extends Pick<GroupOptions, 'group' | 'orderBy' | 'prefetch'> {
+export interface GroupSource extends Pick<GroupOptions, 'group' | 'orderBy' | 'prefetch' | 'attempts'> {
   /** The topic filter, such as `orders/+`. */
   readonly topic: string
 }
@@ -23,6 +28,8 @@ export interface WorkContext
   readonly job?: InnerContext['job']
   /** Set only for messages. Percent-encoded, since headers and environment variables restrict characters. */
   readonly topic?: string
+  /** Set only for messages. A job has its own. */
+  readonly messageAttempt?: number
 }
 
 /** Returns the verb or topic filter, for log and error messages. */
@@ -38,17 +45,36 @@ export function requeueError(why: string): Error {
 /** Joins the group. The worker offers no slots until `setOffered(true)` is called. */
 export function joinGroup(
   node: Node,
-  { topic: filter, group, orderBy, prefetch = 0 }: GroupSource,
+  { topic: filter, group, orderBy, prefetch = 0, attempts }: GroupSource,
   run: (body: BodyValue, job: WorkContext) => BodyValue,
   concurrency = 1,
 ): Promise<GroupMember> {
   const topics = Reflect.get(node, Symbol.for('zmqnet.topics')) as TopicsForEndpoints
   return topics.join(
     filter,
-    async (value, { topic, from, incarnation, seq, headers, signal }) => {
+    async (value, about) => {
+      const { topic, from, incarnation, seq, headers, signal, attempt: messageAttempt } = about
       const id = createHash('sha256').update(`${from} ${incarnation} ${seq} ${topic}`).digest('hex')
-      await run(value, { signal, id, headers, topic: encodeURI(topic), isStream: false, keepAlive() {} })
+      const context = { signal, id, headers, messageAttempt, isStream: false, keepAlive() {} }
+      try {
+        await run(value, { ...context, topic: encodeURI(topic) })
+      } catch (error) {
+        const state: AttemptState = Reflect.get(about, Symbol.for('zmqnet.attempt'))
+        state.isFinal = isClientError(Object(error).status)
+        throw error
+      }
     },
-    { group, concurrency, prefetch, ...(orderBy !== undefined && { orderBy }) },
+    {
+      group,
+      concurrency,
+      prefetch,
+      ...(orderBy !== undefined && { orderBy }),
+      ...(attempts !== undefined && { attempts }),
+    },
   )
+}
+
+/** True if the same request would get this HTTP status again: 4xx, except for a timeout or a rate limit. */
+function isClientError(status: unknown): boolean {
+  return typeof status === 'number' && status >= 400 && status < 500 && status !== 408 && status !== 429
 }

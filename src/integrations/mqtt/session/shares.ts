@@ -137,7 +137,7 @@ export class SharedSubscriptions {
         reports.gap(`messages of ${from} for the group ${quoted(group)} are missing (${reason})`)
     }
     const onMessage = (value: unknown, about: EndpointAbout) => this.#deliver(share, value, about)
-    const options = { group, concurrency, onGap, signal, isDevice: true }
+    const options = { group, concurrency, attempts: 1, onGap, signal, isDevice: true }
     const worker = await topics.join(filter, onMessage, options)
     worker.setOffered(true)
   }

@@ -110,7 +110,7 @@ test('G2: keepFor() keeps the messages that its own node publishes right after t
 test('G9: onGap gets a failed message with its value and error, and the group runs the later messages', async (t) => {
   const { join, publish, gaps, faults } = await scene(t, ['a'])
   const error = new Error('no such customer')
-  await join('a', { handle: (value) => value === 2 && Promise.reject(error) })
+  await join('a', { attempts: 1, handle: (value) => value === 2 && Promise.reject(error) })
   await publish(3)
   t.deepEqual(await faults(), { gaps: 1 })
   t.like(gaps[0], { reason: 'failed', group: 'mail', topic: 'orders/0', first: 2, last: 2, value: 2, error })
@@ -131,7 +131,8 @@ test('G9: a worker that fails while another succeeds is avoided, and gets messag
 
 test('G9: when all workers of a group fail, none is avoided', async (t) => {
   const { sim, join, publish, gaps } = await scene(t, ['a', 'b'])
-  for (const name of ['a', 'b']) await join(name, { handle: () => Promise.reject(new Error('broken')) })
+  for (const name of ['a', 'b'])
+    await join(name, { attempts: 1, handle: () => Promise.reject(new Error('broken')) })
   await publish(50)
   await sim.run(500)
   t.is(gaps.length, 50)

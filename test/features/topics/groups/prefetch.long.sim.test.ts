@@ -200,6 +200,7 @@ test('G20: a broken handler is avoided before it fails its prefetched messages, 
     await join('b', { handle: never })
     await join('a', {
       prefetch: 64,
+      attempts: 1,
       handle: (value) => fails(value) && Promise.reject(new Error('no stock')),
     })
     await sim.run(900)

@@ -28,14 +28,14 @@ async function listen(t: ExecutionContext, port: number, listener: RequestListen
   return server
 }
 
-test('group messages wait while the web server is down, and a 500 emits handler:failed once', async (t) => {
+test('group messages wait while the web server is down, and one that gets a 500 runs again', async (t) => {
   const [{ alpha }, [port]] = await Promise.all([startMesh(t, ['alpha']), freePorts(1)])
   const [offers, got, failed] = [[] as boolean[], [] as string[], [] as string[]]
   alpha.on('handler:failed', ({ error }) => failed.push(String(error)))
   const listener: RequestListener = async (request, response) => {
     const body = await text(request)
     response
-      .writeHead(body === '3' ? 500 : 204)
+      .writeHead(body === '3' && request.headers['zmqnet-attempt'] === '1' ? 500 : 204)
       .end(() => got.push(`${request.headers['zmqnet-topic']} ${body}`))
   }
   await handleUrl(alpha, SOURCE, `http://127.0.0.1:${port}`, { onChange: (is) => offers.push(is) })
@@ -47,10 +47,23 @@ test('group messages wait while the web server is down, and a 500 emits handler:
   for (const value of [2, 3, 4]) await alpha.publish('orders/a', value)
   await until(() => offers.length === 3, 'the end of the offer')
   await listen(t, port, listener)
-  await until(() => got.length === 4, 'all messages')
-  t.deepEqual(got, ['orders/%C3%A9%0D%0A%25 1', 'orders/a 2', 'orders/a 3', 'orders/a 4'])
+  await until(() => got.length === 5, 'all messages')
+  t.deepEqual(got, ['orders/%C3%A9%0D%0A%25 1', 'orders/a 2', 'orders/a 3', 'orders/a 3', 'orders/a 4'])
   t.deepEqual(offers, [false, true, false, true])
   t.regex(failed.join('\n'), /^.*answered 500$/)
+})
+
+test('a group message runs again after 408 and 429, but not after another 4xx', async (t) => {
+  const [{ alpha }, [port]] = await Promise.all([startMesh(t, ['alpha']), freePorts(1)])
+  const got = []
+  await listen(t, port, async (request, response) => {
+    const [status, attempt] = [Number(await text(request)), request.headers['zmqnet-attempt']]
+    response.writeHead(attempt === '1' ? status : 204).end(() => got.push(`${status} ${attempt}`))
+  })
+  await handleUrl(alpha, SOURCE, `http://127.0.0.1:${port}`)
+  for (const status of [400, 404, 408, 429]) await alpha.publish('orders/a', status)
+  await until(() => got.includes('429 2'), 'the last message')
+  t.deepEqual(got, ['400 1', '404 1', '408 1', '408 2', '429 1', '429 2'])
 })
 
 test('a group message canceled by close() is redelivered to another worker with the same zmqnet-id', async (t) => {

@@ -4,7 +4,8 @@
  */
 
 import { Backoff } from '../../../../base/backoff.ts'
-import type { LeaderState } from '../messages.ts'
+import type { Entry } from '../ledger.ts'
+import type { Failure, LeaderState, Notice } from '../messages.ts'
 import { isMembershipUncertain } from '../participants.ts'
 import { MemberStateQuery, type ReplicaRoleContext } from './election.ts'
 import type { Copied, CopyTask, NoticeTask, Outcome } from './events.ts'
@@ -16,6 +17,8 @@ const IDLE_MS = 1000
 const MAX_IDS = 2048
 /** A follower that falls further behind than this gets a new copy. */
 const MAX_UNSENT_IDS = 262_144
+/** Maximum number of failed attempts in one notice. */
+const MAX_FAILURES = 256
 
 export interface ReplicatorContext extends ReplicaRoleContext {
   leaderState(): LeaderState
@@ -49,6 +52,8 @@ export class FollowerReplicator {
   /** Completed ids for the next notice. Undefined while the follower gets no notices. */
   #unsentIds: string[] | undefined
   #unsentSince = 0
+  /** Entries whose latest `failure` the follower does not know. */
+  readonly #unsentFailures = new Set<Entry>()
   /** Flushes that wait for the next notice. */
   #flushes: Flush[] = []
   /** The client list last sent to the follower. */
@@ -71,18 +76,19 @@ export class FollowerReplicator {
     const state = this.#state
     if (state.kind === 'resting') return state.until
     if (state.kind !== 'idle') return Number.POSITIVE_INFINITY
-    const count = this.#unsentIds?.length ?? MAX_IDS
+    const count = (this.#unsentIds?.length ?? MAX_IDS) + this.#unsentFailures.size
     if (this.#flushes.length > 0 || count >= MAX_IDS) return state.since
     if (count > 0) return this.#unsentSince + NOTICE_MS
     return state.since + (this.#clients === undefined ? NOTICE_MS : IDLE_MS)
   }
 
-  notify(now: number, ids: readonly string[]): void {
+  notify(now: number, ids: readonly string[], failed: readonly Entry[]): void {
     const unsent = this.#unsentIds
     if (unsent === undefined) return
-    if (unsent.length === 0) this.#unsentSince = now
+    if (unsent.length + this.#unsentFailures.size === 0) this.#unsentSince = now
+    for (const entry of failed) this.#unsentFailures.add(entry)
     for (const id of ids) unsent.push(id)
-    if (unsent.length > MAX_UNSENT_IDS) this.#unsentIds = undefined
+    if (unsent.length + this.#unsentFailures.size > MAX_UNSENT_IDS) this.#unsentIds = undefined
   }
 
   /** Makes the next notice go out without the batching delay. */
@@ -146,17 +152,26 @@ export class FollowerReplicator {
     const { view, ledger, emit, leaderState } = this.#context
     if (this.#unsentIds === undefined) return this.#backOff(now)
     const done = this.#unsentIds.splice(0, MAX_IDS)
-    const isAll = this.#unsentIds.length === 0
+    const failures = this.#takeFailures()
+    const isAll = this.#unsentIds.length + this.#unsentFailures.size === 0
     const { clients, ...rest } = leaderState()
     const size = isAll && !view.isFull() ? ledger.open.size : undefined
     const notice = {
       done,
       legacy: clients === this.#clients ? rest : { ...rest, clients },
       size,
+      failures,
     } as NoticeTask['notice']
     const task = { kind: 'notify', to: this.member, notice } as const
     emit(task)
     return { kind: 'notifying', task, clients, flushes: isAll ? this.#flushes.splice(0) : [] }
+  }
+
+  #takeFailures(): Notice['failures'] {
+    if (this.#unsentFailures.size === 0) return undefined
+    const entries = [...this.#unsentFailures].slice(0, MAX_FAILURES)
+    for (const entry of entries) this.#unsentFailures.delete(entry)
+    return entries.map(({ id, failure }) => ({ id, failure: failure as Failure }))
   }
 
   #afterNotice(now: number): State {
@@ -168,6 +183,7 @@ export class FollowerReplicator {
   #backOff(now: number): State {
     this.has = 'nothing'
     this.#unsentIds = this.#clients = undefined
+    this.#unsentFailures.clear()
     for (const flush of this.#flushes.splice(0)) flush.isDone = true
     return { kind: 'resting', until: now + Math.min(this.#backoff.next(), IDLE_MS) }
   }

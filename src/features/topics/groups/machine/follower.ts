@@ -71,7 +71,7 @@ export class GroupFollower {
   }
 
   takeNotice(now: number, request: RequestOf<'notice'>): void {
-    const { done, legacy, size } = request.notice
+    const { done, legacy, size, failures = [] } = request.notice
     const ledger = this.#context.ledger()
     const follows = ledger && this.follows(request.from)
     this.#context.emit({ kind: 'answer', request, answer: follows })
@@ -79,6 +79,7 @@ export class GroupFollower {
     const isFinal = legacy.final !== undefined && size !== undefined
     if (ledger === undefined || !(follows || (isFinal && !this.#isAsked))) return
     for (const id of done) ledger.finish(id)
+    for (const { id, failure } of failures) ledger.fail(id, failure, now)
     if (!follows) return void ledger.inherit(legacy)
     ledger.leaderState = { ...legacy, clients: legacy.clients ?? ledger.leaderState?.clients ?? [] }
     if (size !== undefined && ledger.open.size > size)

@@ -4,8 +4,8 @@
  */
 
 import { type Entry, gapItem } from '../ledger.ts'
-import type { LeaderState, StateReply } from '../messages.ts'
-import { hasCrashed, type Participant, REPLICA_COUNT } from '../participants.ts'
+import type { Item, LeaderState, StateReply } from '../messages.ts'
+import { hasCrashed, hasStayingPeer, type Participant, REPLICA_COUNT } from '../participants.ts'
 import { GroupDispatcher, type WorkerState } from './dispatcher.ts'
 import { LeaderElection, type ReplicaRoleContext } from './election.ts'
 import type { Answers, Copied, Outcome, RequestOf } from './events.ts'
@@ -73,6 +73,7 @@ export class GroupLeader {
   get dueAt(): number {
     const state = this.#state
     let dueAt = Math.min(this.#polls.dueAt, state.kind === 'electing' ? state.election.dueAt : Infinity)
+    dueAt = Math.min(dueAt, this.dispatcher.dueAt)
     for (const replicator of this.#replicators.values()) dueAt = Math.min(dueAt, replicator.dueAt)
     return dueAt
   }
@@ -144,6 +145,9 @@ export class GroupLeader {
     if (this.#moving.clients.size > 0 || !this.#mayDeal(now) || !this.#context.view.isSettled()) return
     if (this.#unclaimed.size > 0) this.#blameUnclaimed()
     if (now - this.#crashedAt < RECOVER_MS && !this.#isCopied) return
+    if (this.#context.ledger.failed.size > 0 && this.#isEnding)
+      for (const [worker, { poll }] of this.#polls.leases)
+        if (poll !== undefined && this.dispatcher.giveUp(now, worker)) this.#polls.answer(now, worker)
     for (const worker of this.dispatcher.deal(now, this.#isLastReplica(now))) this.#polls.answer(now, worker)
   }
 
@@ -165,6 +169,10 @@ export class GroupLeader {
     if (answers !== undefined) this.#takeOver(now, answers)
     for (const replicator of this.#replicators.values()) replicator.advance(now)
     this.#polls.advance(now)
+    if (now >= this.dispatcher.dueAt) {
+      this.dispatcher.endPauses(now)
+      this.#dealSoon()
+    }
     if (state.kind === 'stepping-down' && state.flushes.every(({ isDone }) => isDone)) this.stop()
   }
 
@@ -200,12 +208,32 @@ export class GroupLeader {
     }
     this.#dealSoon()
     if (kind === 'poll') return worker && this.#park(now, worker, { request, party: participant })
+    const items = worker !== undefined && kind === 'leave' ? this.#giveUpAtLast(now, worker) : []
     if (worker !== undefined && kind === 'wake') {
       worker.woken = report.number
       this.#polls.answer(now, worker)
-    } else if (worker !== undefined && kind !== 'news' && (kind === 'leave' || via === worker.via))
-      this.#remove(now, worker, kind as Departure)
-    return { epoch: report.epoch, order: this.dispatcher.order, items: [] }
+    } else if (worker !== undefined && kind !== 'news' && (kind === 'leave' || via === worker.via)) {
+      if (items.length === 0) this.#remove(now, worker, kind as Departure)
+    }
+    return { epoch: report.epoch, order: this.dispatcher.order, items }
+  }
+
+  /** Returns the failed entries that a worker must report before it leaves, if nobody else would run them. */
+  #giveUpAtLast(now: number, worker: WorkerState): Item[] {
+    const { view, ledger } = this.#context
+    if (ledger.failed.size === 0 || this.dispatcher.workers.size > 1 || !this.#mayDeal(now)) return []
+    if (view.participants.some(({ keeps, leaves }) => keeps && !leaves)) return []
+    this.#polls.answer(now, worker)
+    this.dispatcher.setWaiting(worker, false)
+    this.dispatcher.giveUp(now, worker)
+    worker.batchBytes = 0
+    return worker.batch.splice(0)
+  }
+
+  /** True if the group's last nodes are closing, and its clients have no other node to move to. */
+  get #isEnding(): boolean {
+    const { mesh, successors } = this.#context.view
+    return mesh.isClosing && successors.length === 0 && !(this.hasClients && hasStayingPeer(mesh))
   }
 
   #takeOver(now: number, answers: ReadonlyMap<string, StateReply>): void {
@@ -436,7 +464,9 @@ export class GroupLeader {
 
   #notifyFollowers(now: number): void {
     const news = this.dispatcher.completedIds.splice(0)
-    if (news.length > 0) for (const replicator of this.#replicators.values()) replicator.notify(now, news)
+    const failed = this.dispatcher.newlyFailed.splice(0)
+    if (news.length + failed.length > 0)
+      for (const replicator of this.#replicators.values()) replicator.notify(now, news, failed)
   }
 
   #dealSoon(): void {

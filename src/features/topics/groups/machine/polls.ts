@@ -79,7 +79,7 @@ export class PendingPolls {
     if (lease?.poll === undefined) return
     const { request, epoch } = lease.poll
     const taken = worker.taken.size === 0 ? undefined : [...worker.taken]
-    const reply = { epoch, order: dispatcher.order, items: worker.batch, taken }
+    const reply = { epoch, order: dispatcher.order, items: worker.batch, taken, retries: true }
     Object.assign(worker, { batch: [], batchBytes: 0, isTold: true })
     lease.poll = undefined
     dispatcher.setWaiting(worker, false)

@@ -77,6 +77,7 @@ export function headersOf(
   const isRaw = hasUpload || isBytes(body)
   const { 'content-type': type, ...given } = passed === undefined ? {} : passedHeaders(context, passed)
   // Values other than bytes and strings are sent as JSON, so a caller may not label them otherwise.
+  const attempt = context.job?.attempt ?? context.messageAttempt
   const isTypeAllowed = isRaw || typeof body === 'string' || JSON_TYPE.test(type ?? '')
   return {
     // Without "close", a server that leaves the body unread could parse it as a second request.
@@ -87,7 +88,7 @@ export function headersOf(
     ...given,
     ...(hasUpload && body !== undefined && { 'zmqnet-body': encodeSideBody(body, bigints) }),
     ...(context.id !== undefined && { 'zmqnet-id': encodeURIComponent(context.id) }),
-    ...(context.job !== undefined && { 'zmqnet-attempt': context.job.attempt }),
+    ...(attempt !== undefined && { 'zmqnet-attempt': attempt }),
     ...(context.topic !== undefined && { 'zmqnet-topic': context.topic }),
   }
 }
