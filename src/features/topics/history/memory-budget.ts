@@ -13,12 +13,17 @@ const EVICT_TO_RATIO = 0.95
 /** The fraction of each log's older messages to evict, in successive passes until enough is free. */
 const EVICTION_FRACTIONS = [1 / 16, 1 / 2, 1]
 
-/** Kinds of holds, in the order in which a full budget releases them. `spare`: for no active reader. */
-export type HoldKind = 'spare' | 'far behind' | 'any'
+/**
+ * Kinds of holds, in the order in which a full budget releases them. `spare`: for no active reader. `sole`:
+ * for a subscriber that must not miss the messages, and does not have them (T26).
+ */
+export type HoldKind = 'spare' | 'far behind' | 'any' | 'sole'
 
 export class MemoryBudget {
   /** Releases some holds of this kind. Returns false if there are none. Set by Backpressure. */
   giveUp: (kind: HoldKind) => boolean = () => false
+  /** Raises the limit, so that sole copies take no room from other messages (T26). */
+  extraBytes = 0
   /** The logs that have messages, and those that have expiring messages. */
   readonly #logs = new Set<StreamLog>()
   readonly #expiring = new Set<StreamLog>()
@@ -48,7 +53,7 @@ export class MemoryBudget {
     this.#bytes += sizeOf(message)
     // Removing from the front of a long array is slow, so trim in batches.
     if (log.kept.length > keep + keep / 16) this.#trim(log)
-    if (this.#bytes > this.#maxBytes) this.#evict()
+    if (this.#bytes > this.#maxBytes + this.extraBytes) this.#evict()
   }
 
   release(log: StreamLog, hold: Hold): void {
@@ -91,7 +96,7 @@ export class MemoryBudget {
   }
 
   get #isFull(): boolean {
-    return this.#bytes > EVICT_TO_RATIO * this.#maxBytes
+    return this.#bytes > EVICT_TO_RATIO * this.#maxBytes + this.extraBytes
   }
 
   #evict(): void {
@@ -101,7 +106,7 @@ export class MemoryBudget {
         this.#dropOfEach((log) => Math.floor(part * Math.min(log.unheld, log.kept.length - 1)))
     } while (this.#isFull && this.giveUp('far behind'))
     do this.#dropOfEach((log) => log.unheld)
-    while (this.#isFull && this.giveUp('any'))
+    while (this.#isFull && (this.giveUp('any') || this.giveUp('sole')))
   }
 
   #dropOfEach(countOf: (log: StreamLog) => number): void {

@@ -6,7 +6,7 @@
 import type { Wakeup } from '../../../node/facades/async.ts'
 import type { Hold, StreamLog } from '../history/log.ts'
 import { MAX_KEPT_BYTES, type MemoryBudget } from '../history/memory-budget.ts'
-import { Taken } from '../protocol/verbs.ts'
+import { Lacking, Taken } from '../protocol/verbs.ts'
 
 /** Target size of a part. Smaller parts need more progress queries, and larger ones more memory. */
 export const PART_BYTES = 512 * 1024
@@ -17,6 +17,8 @@ export interface Part {
   bytes: number
   /** The progress level, one of `Taken`. */
   level: number
+  /** The bits of `Lacking` for the subscriptions that must not miss the part, and may not have it yet. */
+  lacking: number
   /** True once the part has been queried or has advanced. No more messages are added to it. */
   isSealed: boolean
   /** Bytes for which this backlog was the fastest, or the slowest, that the publisher waits for. */
@@ -58,6 +60,7 @@ export class SubscriberBacklog {
         at: now,
         bytes: 0,
         level: Taken.byNone,
+        lacking: Lacking.group,
         isSealed: false,
         fastestBytes: 0,
         slowestBytes: 0,

@@ -3,7 +3,14 @@
  */
 
 import type { BasicHost } from '../../../node/host.ts'
-import { type HighWaterMark, type Progress, type ProgressQuery, Taken } from '../protocol/verbs.ts'
+import {
+  type HighWaterMark,
+  HOPELESS_MS,
+  Lacking,
+  type Progress,
+  type ProgressQuery,
+  Taken,
+} from '../protocol/verbs.ts'
 import type { PublisherState } from './publisher-state.ts'
 import type { Feed, Subscription } from './subscription.ts'
 
@@ -30,7 +37,10 @@ export function answerProgress(
       const levels = parts.map((heads) =>
         levelOf(all, host.now, (each) => blockerOf(source, each, heads) === undefined),
       )
-      return { levels, isReading: all.some((each) => isReading(each, host.now)) }
+      const lacking = parts.map((heads, index) =>
+        levels[index] === Taken.byAll ? 0 : lackingOf(deps, all, heads),
+      )
+      return { levels, isReading: all.some((each) => isReading(each, host.now)), lacking }
     }),
   })
   const { filter = '', parts: [heads = []] = [] } = asks[0] ?? {}
@@ -62,6 +72,25 @@ function isReading(subscription: Subscription, now: number): boolean {
   return !isKeeper && isPassive !== true && !subscription.isUnread && !subscription.isStuck(now)
 }
 
+/** Returns the bits of `Lacking` for the subscriptions that could still read these messages. */
+function lackingOf(
+  { host, source }: ProgressDeps,
+  all: readonly Subscription[],
+  heads: readonly HighWaterMark[],
+): number {
+  let bits = 0
+  for (const subscription of all) {
+    const { isKeeper, isPassive, isHolder, isGone } = subscription.settings
+    // The publisher knows better whether a group has a worker: a hung one counts too.
+    const hasNoReader = isHolder !== true && isGone?.() === true
+    const isHopeless = hasNoReader || (subscription.isBusy && host.now - subscription.movedAt >= HOPELESS_MS)
+    if (isKeeper || isPassive === true || subscription.isUnread || isHopeless) continue
+    if (blockerOf(source, subscription, heads, lastBuffered) !== undefined)
+      bits |= isHolder === true ? Lacking.group : Lacking.reader
+  }
+  return bits
+}
+
 function levelOf(
   all: readonly Subscription[],
   now: number,
@@ -80,11 +109,12 @@ function blockerOf(
   source: PublisherState,
   subscription: Subscription,
   heads: readonly HighWaterMark[],
+  lastOf = lastTaken,
 ): { readonly feed: Feed | undefined; readonly last: number } | undefined {
   for (let index = heads.length - 1; index >= 0; index -= 1) {
     const { topic, last } = heads[index] as HighWaterMark
     const feed = source.streams.get(topic)?.feeds.get(subscription)
-    const taken = feed ? lastTaken(feed) : (source.parked.find(topic, subscription)?.next ?? 0) - 1
+    const taken = feed ? lastOf(feed) : (source.parked.find(topic, subscription)?.next ?? 0) - 1
     if (taken < last) return { feed, last }
   }
   return undefined
@@ -93,6 +123,10 @@ function blockerOf(
 /** Returns the last sequence number consumed. For an unread iterator, buffered messages count (T11). */
 function lastTaken({ queued, taken, reader, subscription }: Feed): number {
   return queued > 0 && !subscription.isUnread ? taken : reader.next - 1
+}
+
+function lastBuffered({ reader }: Feed): number {
+  return reader.next - 1
 }
 
 function wakeAt(source: PublisherState, feed: Feed, seq: number): void {

@@ -4,7 +4,7 @@
 
 import { bytes, count, flag, listOf, optional, type TypeOf, text, tuple } from '../../../base/shapes.ts'
 import { topic } from '../protocol/verbs.ts'
-import type { Publication } from '../publishing/publisher.ts'
+import type { Publication } from '../publishing/publication.ts'
 import { bodyType } from '../retained/messages.ts'
 
 /** Limits per node, including the wills of its devices. */
