@@ -19,7 +19,8 @@ async function withValues(nodes, count, network = {}) {
 async function valuesAt(sim, name) {
   const got = []
   await sim.settle(sim.node(name).subscribe('config/+', (value) => got.push(value), { retained: true }))
-  await sim.run(3000)
+  // A blocked holder of copies delays the first values by 5 s.
+  await sim.run(8000)
   return got.length
 }
 

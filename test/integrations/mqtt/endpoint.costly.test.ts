@@ -124,8 +124,12 @@ test('Q3: a retained value that fails its schema is reported, and one that is no
 })
 
 test('Q3: a retained QoS 2 message is delivered once, however often saving it to disk fails', async (t) => {
-  const peers = await peersOf(['alpha'])
-  const node = await startNode(t, { name: 'alpha', peers, stateDir: temporaryFolder(t) })
+  const node = await startNode(t, {
+    name: 'alpha',
+    bind: '127.0.0.1:0',
+    seeds: [],
+    stateDir: temporaryFolder(t),
+  })
   const alpha = await serve(node, { persist: true, topics: 'full/#' })
   const { got } = await subscriber(t, alpha, { filter: 'full/#', qos: 2 })
   const { saved } = RetainedDiskStore.prototype

@@ -6,11 +6,13 @@ import { bodyAs, HandlerRefusal } from '../../../node/facades/calls.ts'
 import type { Host } from '../../../node/host.ts'
 import type { RetainedCache } from './cache.ts'
 import type { RetainedDiskStore } from './disk.ts'
-import { type Entry, hashOf } from './entry.ts'
+import { type Entry, hashOf, nameOf } from './entry.ts'
 import {
   COMPARE,
+  COPY,
   Compare,
   Compared,
+  Copy,
   capacityAt,
   DIFFERENCES,
   Differences,
@@ -56,6 +58,7 @@ export function answerReplicas(deps: ReplicaHandlerDeps): void {
   host.handleReserved(DIFFERENCES, (body, { from }) =>
     Different.encode(differences(deps, bodyAs(Differences, body), new ReplyPage(capacityAt(host, from)))),
   )
+  host.handleReserved(COPY, (body, { from }) => Pushed.encode(acceptCopies(deps, bodyAs(Copy, body), from)))
   host.handleReserved(PUSH, async (body) => Pushed.encode(await acceptPush(deps, bodyAs(Push, body))))
 }
 
@@ -93,7 +96,7 @@ function answerQuery(
     answered += 1
     if (!query.isWriting) continue
     if (entry !== undefined) entry.isContested = true
-    if (entry?.isOwn === true || isWriting(topic)) owned.push(topic)
+    if (entry?.isOwn === true || entry?.sources !== undefined || isWriting(topic)) owned.push(topic)
   }
   return { answered, entries: page.entries, owned }
 }
@@ -121,6 +124,18 @@ function differences(
     }
   }
   return { answered: buckets.length, entries: page.entries }
+}
+
+function acceptCopies(
+  { host, cache }: ReplicaHandlerDeps,
+  { incarnation, entries, dropped }: Copy,
+  from: string,
+): Pushed {
+  if (host.isClosing) throw new HandlerRefusal('overloaded', 'The node is closing')
+  const source = nameOf({ from, incarnation })
+  for (const topic of dropped) cache.dropCopy(topic, source)
+  const refused = entries.filter((each) => !cache.takeCopy(unpacked(each, host.now), source))
+  return { unsaved: refused.map(({ topic }) => topic) }
 }
 
 async function acceptPush(

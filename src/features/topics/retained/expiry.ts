@@ -21,10 +21,10 @@ export function expiryOf(entry: Entry): number | undefined {
  * value's time (clamped to `oldestAt`), so that it does not look like a recent write and cancel a will.
  */
 export function tombstoneFor(entry: Entry, oldestAt: number): Entry {
-  const { topic, stamp, from, incarnation, seq, at, isOwn = false } = entry
+  const { topic, stamp, from, incarnation, seq, at, isOwn = false, sources } = entry
   const body = { type: 'none', bytes: new Uint8Array(0) } as const
   const version = { stamp, from: from + EXPIRED_SUFFIX, incarnation }
-  return { ...version, topic, seq, at: Math.max(at, oldestAt), body, headers: undefined, isOwn }
+  return { ...version, topic, seq, at: Math.max(at, oldestAt), body, headers: undefined, isOwn, sources }
 }
 
 export function hasExpired({ from }: Entry): boolean {

@@ -6,7 +6,7 @@ import type { BodyValue } from '../../../node/api/messages.ts'
 import { CLOSING } from '../../../node/facades/wire.ts'
 import { type Host, MEMBER_CHANGES } from '../../../node/host.ts'
 import type { RetainedCache } from './cache.ts'
-import { type Entry, hashOf, isNewer } from './entry.ts'
+import { type Entry, hashOf, isNewer, nameOf } from './entry.ts'
 import { QUERY, Query, QueryReply, RETAINED_KEY, RetainedMetadata, unpacked } from './messages.ts'
 import { matcher } from './table.ts'
 
@@ -19,6 +19,8 @@ const COOLDOWN_MS = 5000
 export interface Reachable {
   readonly name: string
   readonly incarnation: number | undefined
+  /** Identifies the process, in the format of `nameOf`. */
+  readonly id: string
   readonly isHolder: boolean
   readonly isClosing: boolean
   keeps(topic: string): boolean
@@ -40,6 +42,8 @@ export class ReplicaPeers {
   readonly #writers = new Set<string>()
   readonly #cooldownUntil = new Map<string, number>()
   #reachable: readonly Reachable[] | undefined
+  #staying: readonly Reachable[] | undefined
+  #states: ReadonlyMap<string, string> | undefined
 
   constructor(host: Host<'members' | 'calls'>, cache: RetainedCache) {
     this.#host = host
@@ -57,9 +61,31 @@ export class ReplicaPeers {
       const metadata = RetainedMetadata.decode(announced[RETAINED_KEY])
       const isHolder = metadata !== undefined || this.#writers.has(name)
       const filters = { keeps: matcher(metadata?.keeps ?? []), saves: matcher(metadata?.saves ?? []) }
-      return { name, incarnation, isHolder, isClosing: announced[CLOSING] === true, ...filters }
+      return {
+        name,
+        incarnation,
+        id: nameOf({ from: name, incarnation: incarnation ?? 0 }),
+        isHolder,
+        isClosing: announced[CLOSING] === true,
+        ...filters,
+      }
     })
     return this.#reachable
+  }
+
+  get staying(): readonly Reachable[] {
+    this.#staying ??= this.reachable.filter(({ isClosing }) => !isClosing)
+    return this.#staying
+  }
+
+  /** The state of each member, by the `id` of its current process. */
+  get states(): ReadonlyMap<string, string> {
+    this.#states ??= new Map(
+      this.#host
+        .peers()
+        .map(({ name, incarnation = 0, state }) => [nameOf({ from: name, incarnation }), state]),
+    )
+    return this.#states
   }
 
   get all(): readonly Reachable[] {
@@ -122,6 +148,6 @@ export class ReplicaPeers {
   }
 
   #invalidate(): void {
-    this.#reachable = undefined
+    this.#reachable = this.#staying = this.#states = undefined
   }
 }

@@ -21,7 +21,7 @@ import {
 import type { ReplicaPeers } from './replica-peers.ts'
 import { sumOf } from './table.ts'
 
-type OwnHost = Host<'shutdown'>
+type OwnHost = Host<'members' | 'shutdown'>
 
 const CALL_TIMEOUT_MS = 5000
 /** Interval of the periodic sync, which is only a safeguard. It costs one small call per replica. */
@@ -46,6 +46,8 @@ export class RetainedSync {
   readonly #syncedSums = new Map<string, number>()
   /** The replicas with which this process has ever completed a full sync. */
   readonly #met = new Map<string, true>()
+  /** The replica whose sync has failed last. While it is busy, it does not hold up the others again. */
+  #failed: string | undefined
   #running: Promise<void> | undefined
   #fullSyncAt: number
 
@@ -121,6 +123,10 @@ export class RetainedSync {
     for (const [name, pending] of this.#pending) {
       this.#pending.delete(name)
       if (this.#host.isClosing) continue
+      if (name === this.#failed && this.#host.peer(name)?.busy === true) {
+        this.#syncedSums.delete(name)
+        continue
+      }
       try {
         await this.#fetch(name, pending === EVERYTHING ? this.#cache.filters : [...pending])
         if (pending !== EVERYTHING) continue
@@ -129,6 +135,7 @@ export class RetainedSync {
       } catch {
         // The next `refresh` retries with a full sync.
         this.#syncedSums.delete(name)
+        this.#failed = name
       }
     }
     this.#running = undefined

@@ -88,7 +88,7 @@ test('a replaced or cleared retained value does not come back when the node that
   await sim.run(8000)
   sim.crash('b')
   await sim.run(3000)
-  t.deepEqual([await read('c', 'near'), await read('c', 'far')], [undefined, undefined])
+  t.deepEqual([await read('c', 'near'), await read('c', 'far')], [undefined, 'new'])
 })
 
 test('retained values written on both sides of a partition converge after it heals', async (t) => {
