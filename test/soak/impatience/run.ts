@@ -1,10 +1,7 @@
 /** Recovery does not depend on a caller's patience, and impatience costs no healthy link. */
 
-import { createRequire } from 'node:module'
-import { join } from 'node:path'
 import { seededRandom } from '../../../src/base/random.ts'
-import * as today from '../../../src/sim/index.ts'
-import { builtRelease } from '../../support/release-build.ts'
+import { simulatorOf } from '../simulator-of.ts'
 import { below, type Plan } from '../subject.ts'
 import * as healthyLinks from './healthy-links.ts'
 import * as recovery from './recovery.ts'
@@ -12,13 +9,6 @@ import * as recovery from './recovery.ts'
 const CELLS = [recovery, healthyLinks].flatMap(({ CELLS, judge }) =>
   CELLS.map((cell) => ({ name: Object.values(cell).join('/').replace(' ', '-'), cell, judge })),
 )
-
-function simulatorOf(release: string | undefined) {
-  if (release === undefined) return today
-  const folder = builtRelease(release)
-  if (folder === undefined) throw new Error(`The history of this clone lacks release ${release}`)
-  return createRequire(import.meta.url)(join(folder, 'sim.cjs'))
-}
 
 /** The seed chooses one of the cells whose name has all words of `only` as parts. */
 function chooseCell(seed: number, only = '') {

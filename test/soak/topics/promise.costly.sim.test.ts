@@ -6,7 +6,9 @@ import test from 'ava'
 import type { Node } from '../../../src/index.ts'
 import { forEachSeed } from '../../../src/sim/index.ts'
 import { longTest, seedCount } from '../../support/long.ts'
+import { playScene } from '../simulator-of.ts'
 import { plain, play, type Scenario, type Tested } from './promise.ts'
+import { playRetained } from './retained.ts'
 import { SCENARIOS } from './run.ts'
 
 const SEEDS = seedCount(5)
@@ -42,4 +44,9 @@ longTest('50 subscribers that join at once each receive every message', async (t
 longTest('the topic checker fails each scenario if messages are sent without recovery', async (t) => {
   for (const [title, scenario] of Object.entries(SCENARIOS))
     t.is((await failures(scenario, plain, 1)).length, 1, title)
+})
+
+test('T27: each node reads the last retained value, while one node after the other fails', async (t) => {
+  for (let seed = 1; seed <= SEEDS; seed += 1)
+    t.deepEqual((await playScene({ seed }, playRetained)).findings, [], `seed ${seed}`)
 })

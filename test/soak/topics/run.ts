@@ -1,7 +1,9 @@
-/** The promise of topics: each subscriber gets everything, or a gap. */
+/** The promise of topics: each subscriber gets everything, or a gap. A retained value outlives a crash. */
 
+import { playScene } from '../simulator-of.ts'
 import { below, scenarioOf, withSeed } from '../subject.ts'
 import { play as playOne, type Scenario } from './promise.ts'
+import { playRetained } from './retained.ts'
 
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'from the start, and in mid-stream': { keep: 1000, isWhole: true },
@@ -14,7 +16,9 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
 }
 
 export async function play(plan) {
-  const counts = { deliveries: 0 }
+  const { findings, reads } = await playScene(plan, playRetained)
+  const counts = { deliveries: 0, reads }
+  if (plan.release !== undefined) return { findings, counts }
   const counted = (node) => ({
     publish: (...args) => node.publish(...args),
     subscribe(filter, onMessage, options) {
@@ -26,7 +30,10 @@ export async function play(plan) {
     },
   })
   const { scenario } = scenarioOf(SCENARIOS, plan)
-  return { findings: await withSeed(plan.seed, (run) => playOne(run, scenario, counted)), counts }
+  return {
+    findings: [...findings, ...(await withSeed(plan.seed, (run) => playOne(run, scenario, counted)))],
+    counts,
+  }
 }
 
-export const shortfalls = (counts) => below(counts, { deliveries: 400 })
+export const shortfalls = (counts) => below(counts, { deliveries: 400, reads: 10 })
