@@ -69,7 +69,18 @@ test.serial(
     const { mesh } = await scene(t, 3)
     const done = join(mesh.folder, 'done')
     writeFileSync(done, '')
-    const group = ['--topic', 'orders/+', '--group', 'bills', '--order-by', 'topic', '-c', '4']
+    const group = [
+      '--topic',
+      'orders/+',
+      '--group',
+      'bills',
+      '--order-by',
+      'topic',
+      '-c',
+      '4',
+      '--attempts',
+      '2',
+    ]
     const argv = ['-p', mesh.path, 'handle', '-n', 'charlie', ...group, '--', 'python3', '-c', PYTHON]
     const worker = start(t, argv, { cwd: mesh.folder })
     await until(() => readFileSync(done, 'utf8').includes('3]'), 'the last message')

@@ -60,7 +60,7 @@ testPage('docs/guides/groups.md', {
   onGap: async (t, code) => {
     const { shop, worker } = await store(t)
     const letters = await shop.subscribe('failed/#')
-    const sendMail = () => Promise.reject(new Error('no address'))
+    const sendMail = () => Promise.reject(Object.assign(new Error('no address'), { data: { retry: false } }))
     await evaluate(t, code, { shop, worker, sendMail })
     await shop.publish('orders/7', { id: 7 })
     await letters.next()
@@ -70,19 +70,16 @@ testPage('docs/guides/groups.md', {
   },
   'for await': async (t, code) => {
     const { shop, worker } = await store(t)
-    let close = (): void => {}
-    const subscribe = async (filter: string, options: { group: string }) => {
+    const subscribe = async function* (filter: string, options: { group: string }) {
       const subscription = await worker.subscribe(filter, options)
-      close = () => subscription.close()
-      for (const order of ['first', 'last']) await shop.publish('orders/7', order)
-      return subscription
+      for (const id of [7, 8]) await shop.publish(`orders/${id}`, { id })
+      for await (const message of subscription) {
+        yield message
+        if (message.value.id === 8) return
+      }
     }
-    const sendMail = (order: string) => {
-      if (order === 'last') close()
-      return Promise.reject(order)
-    }
-    const { printed } = await evaluate(t, code, { worker: { subscribe }, sendMail })
-    t.deepEqual(printed.lines, ['first', 'last'])
+    const { printed } = await evaluate(t, code, { worker: { subscribe } })
+    t.deepEqual(printed.lines, ['order 7', 'order 8'])
   },
   'client.subscribe(': async (t, code) => {
     const { shop, sendMail, started } = await store(t)

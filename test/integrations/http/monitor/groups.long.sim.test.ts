@@ -36,10 +36,12 @@ test('MeshView reports a group with keepers but no workers, until a worker handl
     await measure(sim, 'keeper'),
     /members{group="mail",filter="orders\/\+"} 0$.*keepers\S+ 1$.*waiting\S+ 5$.*oldest\S+ 4\b/ms,
   )
-  await join('a', { handle: (value) => (value === 2 ? Promise.reject(new Error('no')) : undefined) })
-  await sim.run(1000)
+  await join('a', {
+    handle: (value, { attempt }) => value === 2 && attempt === 1 && Promise.reject(new Error('no')),
+  })
+  await sim.run(2000)
   t.like(await look(sim), { findingCount: 0, groups: [{ workers: [{ name: 'a' }], waiting: 0, failed: 1 }] })
-  t.regex(await measure(sim, 'keeper'), /members\S+ 1$.*oldest\S+ 0$.*handled\S+ 4$.*failed\S+ 1$/ms)
+  t.regex(await measure(sim, 'keeper'), /members\S+ 1$.*oldest\S+ 0$.*handled\S+ 5$.*failed\S+ 1$/ms)
   t.notRegex(await measure(sim, 'a'), /^group/m, 'only the leader has the series')
 })
 
