@@ -41,7 +41,7 @@ test('without the package lmdb, STORE_FAILED names the npm install command', asy
   const scene = new Scene(t)
   for (const part of ['errors.js', 'base', 'state', 'integrations/lmdb', 'integrations/request-batcher.js'])
     fs.cpSync(new URL(`../../../src/${part}`, import.meta.url), join(scene.root, part), { recursive: true })
-  for (const part of ['core', 'node'])
+  for (const part of ['core', 'node', 'stderr.js'])
     fs.symlinkSync(fileURLToPath(new URL(`../../../src/${part}`, import.meta.url)), join(scene.root, part))
   fs.writeFileSync(join(scene.root, 'package.json'), '{ "type": "module" }')
   const { lmdbStore } = await import(pathToFileURL(join(scene.root, 'integrations/lmdb/engine.js')).href)
