@@ -3,6 +3,7 @@
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { DEFAULT_DRAIN_MS } from '../../src/config/duration.ts'
 import { Authority } from '../../src/index.ts'
 import { startProgram } from '../support/child.ts'
 import { freePorts, HANGS_MS, local, signal, startNode, temporaryFolder } from '../support/mesh.ts'
@@ -30,7 +31,7 @@ test('the pm2 example worker sends "ready", and finishes its running call after 
     .concat("process.once('SIGINT', () => setImmediate(console.log, 'closing'))")
   const cwd = packageWith(t, { [app.script]: held, 'pm2.invite': authority.invite('pm2-*').line })
   t.true(app.wait_ready)
-  t.true(app.kill_timeout > Number(/drain: ([\d_]+)/.exec(program)[1].replaceAll('_', '')))
+  t.true(app.kill_timeout > DEFAULT_DRAIN_MS)
 
   const caller = await startNode(t, { name: 'caller', invite, bind: address })
   const [begun, release] = [signal(), signal()]
