@@ -18,7 +18,7 @@ const TABLE = {
   'stream of 10 items': [2, 2, 2, 4, 4, 4, 4, 4],
   'publish until all': [1, 1, 1, 2, 2, 2, 2, 2],
   'publish until group': [1, 1, 1, 2, 2, 2, 2, 2],
-  'publish, retained': [0, 0, 0, 1, 1, 1, 1, 1],
+  'publish, retained': [1, 1, 1, 2, 3, 3, 3, 3],
   'event, delivered': [0.5, 0.5, 0.5, 1, 1, 1, 1, 1],
   'backlog, 100 slots': [1, 1, 10, 1.5, 1.5, 10.5, 1.5, 10.5],
   get: [1.1, 3.2, 7.4, 2.1, 6.2, 14.4, 2.1, 4.1],
