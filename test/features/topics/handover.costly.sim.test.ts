@@ -174,7 +174,7 @@ for (const fault of ['stall', 'pause']) {
       await sim.run(3000)
       if (hasMet) await start('script').then(() => sim.run(500))
       sim[fault]('hub', 5000)
-      t.true((await script([1])) <= 1200)
+      t.true((await script([1])) <= 1010)
       sim.crash('hub')
       sim.resume('reader')
       await sim.run(QUIET_MS)
