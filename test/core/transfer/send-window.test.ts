@@ -16,9 +16,10 @@ const sendOf = (sequence, bytes) =>
 class Pair {
   now = 0
   sequence = 0
+  turnMs = 0
 
   constructor({ capabilities = CAPABILITY_BURSTS | CAPABILITY_WINDOW, maxBodyBytes = 64 * MIB } = {}) {
-    this.sender = new End(maxBodyBytes, DEFAULT_FLOW_SETTINGS)
+    this.sender = new End(maxBodyBytes, { ...DEFAULT_FLOW_SETTINGS, turnMs: () => this.turnMs })
     this.receiver = new End(maxBodyBytes, DEFAULT_FLOW_SETTINGS)
     for (const end of [this.sender, this.receiver]) end.transfers.open(LINE, maxBodyBytes, capabilities)
   }
@@ -100,6 +101,30 @@ test('K21: a receiver that reads only every 30 ms does not widen the window beyo
   const pair = new Pair()
   const { inFlight } = pair.carry(40 * MIB, { bytesPerMs: 12_500, readsEveryMs: 30 })
   t.true(Math.max(...inFlight.slice(-50)) <= 1.5 * MIB, `${Math.max(...inFlight.slice(-50))}`)
+})
+
+test('K21: a sender with turns of 400 ms gets 8 MiB a turn to a receiver that takes 10 ms for each', (t) => {
+  const pair = fastPair()
+  const { sender, receiver } = pair
+  pair.turnMs = 400
+  for (let turn = 0; turn < 20; turn += 1) {
+    for (let count = 0; count < 8; count += 1) sender.send(pair.now, sendOf(++pair.sequence, MIB))
+    let readAt = pair.now
+    for (const message of sender.take()) {
+      readAt += (10 * sum(sizesOf([message]))) / MIB
+      receiver.receive(readAt, [message])
+    }
+    pair.now += pair.turnMs
+    sender.receive(pair.now, receiver.take())
+  }
+  t.true(receiver.arrived.length >= 19 * 8, `${receiver.arrived.length} of 160`)
+})
+
+test('K21: long turns widen the window of a thin link only to what it carries in about two turns', (t) => {
+  const pair = new Pair()
+  pair.turnMs = 400
+  const { inFlight } = pair.carry(4 * MIB, THIN)
+  t.true(Math.max(...inFlight.slice(-100)) <= 2 * pair.turnMs * THIN.bytesPerMs)
 })
 
 test('K21: the window fills a distant link', (t) => {

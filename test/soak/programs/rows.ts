@@ -28,6 +28,7 @@ const REGRESSIONS = [
   'stream member computes-50 after-await concurrency blocked idle-cores 1MiB direct',
   'stream client computes-50 before-await concurrency other-subscription idle-cores 200KB secure',
   'one-way client computes-50 1MiB',
+  'one-way member computes-50 before-await idle-cores 1MiB libzmq',
   'text bursts timer concurrency',
   'own-node bursts before-await blocked 10B',
   'publish-call member awaits before-await other-subscription 10B',
