@@ -30,3 +30,13 @@ test('the comparison reports a call that now fails, and one that overtakes anoth
   t.like(findingsOf(ran(0), { code: 'TIMEOUT' }), [{ kind: 'failed', code: 'TIMEOUT' }])
   t.like(findingsOf(ran(1), ran(0)), [{ kind: 'overtook', passed: 0 }])
 })
+
+test('the comparison accepts a refusal only for the largest burst so far, right before a close', (t) => {
+  const countFindings = ({ bytes = 2000, closeMs = 105, code = 'REJECTED' }) => {
+    const operations = [1000, bytes].map((size, id) => ({ id, atMs: 100 * id, bytes: size, timeoutMs: 1000 }))
+    const ran = { rank: 0, madeMs: 0, ranMs: 0, endedMs: 10 }
+    const plan = { operations, closeMs, link: { delayMs: [2, 2] } }
+    return compare(plan, { results: [ran, ran] }, { results: [ran, { code }] }).findings.length
+  }
+  t.deepEqual([{}, { bytes: 1000 }, { closeMs: 112 }, { code: 'TIMEOUT' }].map(countFindings), [0, 1, 1, 1])
+})
