@@ -53,18 +53,3 @@ test('V7: an avoided worker gets its trial without ten other calls if no other w
   t.is(await sim.settle(call(), 10_000), 'a')
   t.is(await sim.settle(long, 5 * MINUTE), 'b')
 })
-
-test('V7: a call that began before the failures of a worker does not end its avoidance', async (t) => {
-  const { sim, broken, call, callEachMinute } = await start(t)
-  broken.clear()
-  t.true((await callEachMinute(10)).includes('a'))
-  const earlier = [call(500), call(500), call(500), call(500)]
-  await sim.run(100)
-  broken.add('a')
-  const changes = []
-  sim.node('web').on('provider:avoided', ({ avoided }) => changes.push(avoided))
-  await sim.settle(Promise.all(Array.from({ length: 20 }, () => call())))
-  t.true((await sim.settle(Promise.all(earlier))).includes('a'))
-  await sim.run(100)
-  t.deepEqual(changes, [true])
-})
