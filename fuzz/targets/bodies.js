@@ -14,7 +14,7 @@ const VALUES = [
   // Keys of each size modulo four, because a compiled reader compares them by words.
   ...['a', 'bc', 'def', 'ghij', 'klmnopq'].map((key) => ({ [key]: 1, [key.toUpperCase()]: 'text' })),
   { id: 7, name: 'alpha', tags: ['a', 'grün'], nested: { ok: true, ratio: 0.5, none: null } },
-  { 'a key of thirty-one characters.': -1, '': 2 ** 32, 503: -40_000, constructor: 2n ** 63n },
+  { 'a key of thirty-one characters.': -1, '': 2 ** 32, 503: -40_000, constructor: 2n ** 63n, small: 5n },
   { a: new Date(0), b: new Date(1_700_000_000_123), c: new Date(-1), bytes: Buffer.alloc(300, 1) },
   ['topic', ...Array.from({ length: LONG_TEXT_BYTES + 1 }, (_, size) => 'x'.repeat(size))],
   ['x'.repeat(300), Object.fromEntries(Array.from({ length: 17 }, (_, index) => [`k${index}`, index]))],
@@ -44,9 +44,16 @@ export function fuzz(input) {
   if (third !== undefined) assert.equal(typeof third !== 'string', decoded.ok)
   if (!decoded.ok) return
   const { value } = decoded
-  if (third !== undefined) assert.deepStrictEqual(comparable(msgpackr.unpack(third)), comparable(value[2]))
-  assert.deepStrictEqual(comparable(value), comparable(msgpackr.unpack(bytes)))
+  if (third !== undefined) checkWithMsgpackr(value[2], third)
+  checkWithMsgpackr(value, bytes)
   checkRoundTrip(value)
+}
+
+/** An int 64 is always a bigint for us. msgpackr makes it a number if that is exact. */
+function checkWithMsgpackr(value, bytes) {
+  const isExact = (leaf) => typeof leaf === 'bigint' && leaf >= -(2n ** 53n) && leaf <= 2n ** 53n
+  const narrowed = comparable(value, (leaf) => (isExact(leaf) ? Number(leaf) : leaf))
+  assert.deepStrictEqual(narrowed, comparable(msgpackr.unpack(bytes)))
 }
 
 function checkRoundTrip(value) {
