@@ -26,7 +26,11 @@ export function seeds() {
 
 export async function fuzz(bytes) {
   const result = await read([bytes])
-  assert.deepStrictEqual(await read(cutIntoChunks(bytes)), result)
+  const split = await read(cutIntoChunks(bytes))
+  // A chunk is decoded before its lines are read, so the split decides which of two faults is named.
+  if ([result, split].some(({ error }) => error?.endsWith('convert it to UTF-8')))
+    assert(result.error !== undefined && split.error !== undefined)
+  else assert.deepStrictEqual(split, result)
   if (result.items.length === 0) return
   const { items } = result
   for (const { ttl, expiresAt } of items) assert(ttl === undefined || (ttl > 0 && Number.isFinite(expiresAt)))
