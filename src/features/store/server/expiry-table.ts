@@ -43,10 +43,10 @@ export class ExpiryTable {
   /** Revisions after `head` were written after `at`. The feed has caught up with the probe at `formerAt`. */
   #probe: { readonly head: number; readonly at: number; readonly formerAt: number }
 
-  constructor(clock: Pick<Host, 'now' | 'wallNow'>, head: number) {
+  constructor(clock: Pick<Host, 'now' | 'wallNow'>, head: number, openedAt: number) {
     this.#clock = clock
     this.#opened = head
-    this.#probe = { head, at: clock.now, formerAt: clock.now }
+    this.#probe = { head, at: openedAt, formerAt: openedAt }
   }
 
   get isEmpty(): boolean {

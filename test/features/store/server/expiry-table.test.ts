@@ -12,7 +12,7 @@ test('P14: ExpiryTable does not shorten a ttl if time passes between reading the
       return clock.now
     },
   }
-  const table = new ExpiryTable(clock, 5)
+  const table = new ExpiryTable(clock, 5, clock.now)
   table.add({ ...writeOf('x/key', Expiry, { ttl: 300, expiresAt: 1300 }), revision: 1 })
   t.is(table.get('key').endsAt, 1300)
 })

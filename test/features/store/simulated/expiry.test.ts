@@ -215,3 +215,18 @@ for (const isApart of [false, true])
       t.true(Math.abs(sim.now + expiresIn - endsAt) < 100)
     }
   })
+
+test("P14: a key that is written while an opening member waits for the others' clocks expires on time there", async (t) => {
+  const { sim, storeOf } = await scene(t)
+  await sim.settle(storeOf('a').put('older', 1, { ttl: 60_000 }))
+  sim.crash('b')
+  sim.pause('d')
+  sim.launch('b')
+  await sim.run(100)
+  await sim.settle(storeOf('a').put('k', 1, { ttl: 5000 }))
+  const endsAt = sim.now + 5000
+  await sim.run(3000)
+  const { expiresIn } = await sim.settle(storeOf('b').get('k'))
+  const lateMs = sim.now + expiresIn - endsAt
+  t.true(Math.abs(lateMs) < 25, `${lateMs} ms late`)
+})
